@@ -4,11 +4,14 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use serde::{Deserialize, Serialize};
+
 /// An IPv4 or IPv6 address with a port, which identifies a member.
 ///
 /// An IPv4 address is stored as an IPv4-mapped IPv6 address (RFC 4291 section 2.5.5.2), as dual-stack sockets report
 /// it. If all bytes are zero, the value is [`NONE`](Self::NONE).
-#[derive(Clone, Copy, Default, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Default, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "SocketAddr", into = "SocketAddr")]
 pub struct Address {
     ip: [u8; 16],
     port: u16,

@@ -4,20 +4,12 @@ use core::fmt;
 
 use crate::address::Address;
 use crate::council::Record;
-use crate::id::NodeId;
 use crate::limits::{EPOCH_END, MEMBERS_MAX, PROTOCOLS};
 use crate::names;
-pub use crate::names::{are_tags, has_keep_tag, tag};
+pub use crate::names::{are_tags, tag};
 use crate::wire::PROTOCOL;
 pub use crate::wire::introduction::{short_name, shortened};
 use crate::words::line;
-
-/// Makes a new node id from 64 random bits. `founds` = the program will call [`Node::found`](crate::Node::found): see
-/// [`NodeId::from_random`].
-#[must_use]
-pub const fn node_id(random: u64, founds: bool) -> u64 {
-    NodeId::from_random(random, founds).get()
-}
 
 /// The settings of a node. [`Node::init`](crate::Node::init) copies them.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +20,7 @@ pub struct Config<'a> {
     pub name: &'a str,
     /// Tags, `key=value` separated by commas, at most 512 bytes; may be empty.
     pub tags: &'a str,
-    /// The node id, made by [`node_id`]. If this is 0, [`Node`](crate::Node) uses the id in `record`. Without a record,
+    /// The node id: see [`NodeId::from_random`](crate::NodeId::from_random). If this is 0, [`Node`](crate::Node) uses the id in `record`. Without a record,
     /// it makes a new id.
     pub id: u64,
     /// The address at which the other members reach this node.
@@ -42,7 +34,7 @@ pub struct Config<'a> {
     /// How long a node may take to tell the other members that it leaves, in milliseconds, 0 to 60,000 (default 3,000).
     /// With 0, the node leaves without telling them.
     pub linger_ms: u32,
-    /// The lowest protocol version that the node supports, 1 to 4 (default 1).
+    /// The lowest protocol version that the node supports, 1 to 5 (default 1).
     pub protocol_low: u8,
     /// The highest protocol version that the node supports (default: the newest of this library). Set a higher
     /// version only if your driver itself adds the sections of that version.
@@ -50,14 +42,12 @@ pub struct Config<'a> {
     /// Whether the node needs a bounded clock to vote and to lead (default off). A bounded clock gives a window that
     /// contains the true time. The window must be at most half a lease wide.
     pub require_clock: bool,
-    /// How long a member has to be alive before it can become a voter, in milliseconds (default 30,000). The leader
-    /// also accepts younger members while a voter leaves, or when the loss of one more voter would cost the quorum.
+    /// How long a member has to be alive before a healthy voter gives way to it, in milliseconds (default 30,000).
     pub eligible_after_ms: u32,
-    /// The last record that [`Node::poll_persist`](crate::Node::poll_persist) returned before a restart. With this
-    /// record, a voter keeps its vote if `id` is 0 or the id in the record.
-    ///
-    /// If `advertise` has changed, the voter also needs the tag `voter=keep` or `keep-vote=yes`. Set such a tag only
-    /// if no other node can have the same record. Otherwise, there may be two leaders.
+    /// The last record that [`Node::poll_persist`](crate::Node::poll_persist) returned before a restart. It has to be
+    /// [valid](Record::is_valid). A voter keeps its vote if `id` is 0 or the id in the record. If the record may be a
+    /// copy, for example because the machine or the address has changed, give a new `id`: the node then only remembers
+    /// the council.
     pub record: Option<&'a Record>,
     /// Whether to use Lifeguard's extensions (default on). Without them, a slow node suspects healthy members.
     pub lifeguard: bool,
@@ -136,7 +126,7 @@ pub enum ConfigError {
     Period,
     /// The linger time is more than 60,000 ms.
     Linger,
-    /// `protocol_low` is 0 or above `protocol_high`, or `protocol_high` is above 4.
+    /// `protocol_low` is 0 or above `protocol_high`, or `protocol_high` is above 5.
     Protocol,
     /// The node is leaving and takes no changes.
     Leaving,
@@ -154,7 +144,7 @@ the advertised address must be one host's address with a port
 the epoch must be below 2^42
 the period must be 50 to 60000 ms
 the linger time must be at most 60000 ms
-the protocols must be a range within 1 to 4
+the protocols must be a range within 1 to 5
 the node is leaving
 the node has not been started
 ";

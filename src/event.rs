@@ -120,13 +120,10 @@ pub enum Event {
     },
     /// The voters of the council have changed.
     Voters,
-    /// A member belongs to another council. At most one event a minute.
+    /// A member follows the leader of another council. The two councils become one. At most one event a minute.
     OtherCouncil {
         /// The member.
         from: Address,
-        /// Whether both councils come from forced recoveries of the same earlier council. If so, one of the two leaders
-        /// steps down.
-        rival: bool,
     },
     /// This node and a member are about to found a council, but have different lists of founders. At most one event a
     /// minute.
@@ -134,17 +131,14 @@ pub enum Event {
         /// The member.
         from: Address,
     },
-    /// Two live members have the same node id. Neither of them votes until the conflict is over. At most one event a
-    /// minute for each id.
+    /// Another live member has the id of this node. The one that has started later takes a new id, and has no vote. At
+    /// most one event a minute.
     IdConflict {
-        /// One of them.
+        /// This node.
         first: Address,
-        /// The other.
+        /// The other one.
         second: Address,
     },
-    /// The driver has not stored the record of this node ([`poll_persist`](crate::Node::poll_persist)) for 10 s. Until
-    /// it does, the node can neither vote nor be elected. At most one event a minute.
-    NotPersisted,
     /// This node has tried to join for 10 s, and no seed has answered. The seeds may be stopped, behind a firewall, or
     /// in another cluster, or their addresses are not known yet. At most one event a minute.
     NoAnswer,

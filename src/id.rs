@@ -3,13 +3,12 @@
 use core::fmt;
 use core::num::NonZeroU64;
 
-use crate::council::unmarked;
 use crate::siphash::{last_word, siphash_1_3};
 
 /// The id of a node. It is random, and never 0, because 0 means no id.
 ///
 /// A node keeps its id in the [record](crate::council::Record) on its disk. Without a record, the node gets a new id at
-/// each start. If a disk was copied, two live members can have the same id. Then neither of them votes.
+/// each start. If a disk was copied, two live members can have the same id. Then one of them takes a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(NonZeroU64);
 
@@ -23,16 +22,9 @@ impl NodeId {
         }
     }
 
-    /// Makes a new id from 64 random bits. `founds` = the program will call [`Node::found`](crate::Node::found).
-    ///
-    /// A founder gives each live member with a lesser id some time to found a council first. Founders get lesser ids
-    /// than all other nodes, so that they wait only for each other. The ids of the other nodes never look like a
-    /// [`ClaimMark`](crate::council::ClaimMark), because they may stand in a founding claim.
-    #[must_use]
-    pub const fn from_random(random: u64, founds: bool) -> Self {
-        const NOT_A_FOUNDER: u64 = 1 << 63;
-        let id = if founds { random & !NOT_A_FOUNDER } else { unmarked(random) | NOT_A_FOUNDER };
-        match NonZeroU64::new(id) {
+    /// Makes a new id from 64 random bits.
+    pub const fn from_random(random: u64) -> Self {
+        match NonZeroU64::new(random) {
             Some(id) => Self(id),
             None => Self(NonZeroU64::MIN),
         }
@@ -43,7 +35,7 @@ impl NodeId {
     pub(crate) fn from_entropy(entropy: &[u8; 32]) -> Self {
         let (words, _) = entropy.as_chunks::<8>();
         let [a, b, c, d] = [0, 1, 2, 3].map(|at| u64::from_le_bytes(words[at]));
-        Self::from_random(siphash_1_3((a, b), &[c, d], last_word(16, 0)), false)
+        Self::from_random(siphash_1_3((a, b), &[c, d], last_word(16, 0)))
     }
 
     /// The id as a number.
@@ -62,14 +54,6 @@ impl fmt::Display for NodeId {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn ids_of_founders_are_less_than_all_others() {
-        let randoms = [0, 1, 1 << 62, 1 << 63, u64::MAX];
-        for founder in randoms.map(|random| NodeId::from_random(random, true)) {
-            assert!(randoms.iter().all(|random| founder < NodeId::from_random(*random, false)));
-        }
-    }
 
     #[test]
     fn each_byte_of_entropy_changes_the_id() {

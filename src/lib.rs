@@ -25,6 +25,7 @@
 //!     let name = own.to_string();
 //!     let mut config = Config::new(&name, own);
 //!     config.epoch = time::UNIX_EPOCH.elapsed()?.as_millis() as u64;
+//!     config.period_ms = 100;
 //!     let mut node = Node::<64>::EMPTY; // It has room for 64 members.
 //!     node.init(&config, entropy, u64::from_ne_bytes(rng_seed), now())?;
 //!     match seed {
@@ -35,8 +36,7 @@
 //!     let mut buffer = [0; MTU_BYTES];
 //!     loop {
 //!         // Write the record to disk here, and flush it, before you call `handle_persisted`. After a restart, pass
-//!         // the record to the node in `Config::record`, and tell other nodes of that with `set_keeps_record`. This
-//!         // example stores nothing, so a voter loses its right to vote when it restarts.
+//!         // the record to the node in `Config::record`. This example stores nothing, so its votes end with it.
 //!         while let Some((change, _record)) = node.poll_persist() {
 //!             node.handle_persisted(now(), change);
 //!         }
@@ -113,7 +113,7 @@ pub mod wire;
 pub mod words;
 
 pub use address::Address;
-pub use config::{Config, ConfigError, node_id};
+pub use config::{Config, ConfigError};
 pub use event::{Change, Event};
 pub use id::NodeId;
 pub use member::{ForgetError, Incarnation, JoinError, Member, State, Stats, Status, Swim};

@@ -49,7 +49,7 @@ pub const REPLIES: usize = 8;
 pub const BUCKETS: usize = 64;
 
 /// The highest protocol version that a node can have.
-pub const PROTOCOLS: usize = 4;
+pub const PROTOCOLS: usize = 5;
 
 /// How many members a node sends its news to in one gossip tick.
 pub const GOSSIP_FANOUT: usize = 3;
@@ -100,30 +100,18 @@ pub const FORGOTTEN_EVENTS: usize = 16;
 /// Voters in one set. A joint configuration has two sets.
 pub const VOTERS: usize = 7;
 
-/// Peers of a voter: two sets of voters.
-pub const COUNCIL_PEERS: usize = 2 * VOTERS;
+/// Members without a vote that a leader keeps in touch with, while it looks for voters.
+pub const GUESTS: usize = 8;
 
-/// Addresses in a council announcement: the leader and two sets of voters.
-pub const BEACON_ADDRESSES: usize = 1 + COUNCIL_PEERS;
-
-/// Replies of a voter that wait to be sent, at most one to each node. If there is no room, a new reply is dropped, and
-/// the other node asks again.
-pub const COUNCIL_REPLIES: usize = COUNCIL_PEERS;
+/// Replies of the council that wait to be sent. Further ones are dropped, and the other node asks again.
+pub const COUNCIL_REPLIES: usize = 8;
 
 /// How many requests to the leader a node can have open at the same time.
 pub const OWN_REQUESTS: usize = 4;
 
-/// Two live members may have the same node id, for example after a disk was copied. A node remembers this many such
-/// ids. It forgets the oldest one first, but never its own id.
-pub const SHARED_IDS: usize = 4;
-
-/// How many requests of other members a leader remembers. A new request takes the place of an answered one, and of a
-/// transfer or a change last. If none is answered yet, the new request is ignored, and its sender has to repeat it.
+/// How many answers to requests a leader has under way. A further request takes the place of the oldest one, whose
+/// sender repeats it.
 pub const SERVED_REQUESTS: usize = 32;
-
-/// A leader remembers this many of its last heartbeats. The acknowledgement of an earlier one does not extend the
-/// lease. A leader that proposes nothing sends at most this many heartbeats after the last acknowledged one.
-pub const HEARTBEATS: usize = 64;
 
 /// Keys of a node. A cluster needs two while it changes its key.
 pub const KEYS: usize = 4;
@@ -164,9 +152,9 @@ const _: () = assert!(BUCKETS * 4 + 64 <= MTU_BYTES, "all bucket digests fit one
 const _: () = assert!(MEMBERS_MAX < u16::MAX as usize);
 // 3 log2(65,535) < 48
 const _: () = assert!(TRANSMITS_MAX == 48);
-// A hello with a long name contains the short form of the name, too. Everything else in the datagram takes at most 441
-// bytes: the header, a ping, the other fields of the hello, the council announcement and the seal.
+// A hello with a long name contains the short form of the name, too. The header, a ping, the other fields of the hello
+// and the seal take at most 160 bytes.
 const _: () = assert!(
-    SHORT_NAME_BYTES + NAME_BYTES + TAGS_BYTES + 441 <= MTU_BYTES,
-    "a hello with the longest details has room for a council announcement"
+    SHORT_NAME_BYTES + NAME_BYTES + TAGS_BYTES + 160 <= MTU_BYTES,
+    "a hello with the longest details fits one datagram"
 );

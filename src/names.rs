@@ -57,13 +57,6 @@ pub fn tag<'t>(tags: &'t str, key: &str) -> Option<&'t str> {
     tags.find_map(|tag| tag.strip_prefix(key)?.strip_prefix("="))
 }
 
-/// Whether a voter with these `tags` keeps its vote at a new address. It needs the tag `voter=keep`, or `keep-vote=yes`
-/// if `voter` has another value.
-#[must_use]
-pub fn has_keep_tag(tags: &str) -> bool {
-    tag(tags, "voter") == Some("keep") || tag(tags, "keep-vote") == Some("yes")
-}
-
 /// Whether these tags are valid: at most [`TAGS_BYTES`] of `key=value`, separated by commas. A key has characters of
 /// `[A-Za-z0-9._-]` and occurs once. A value has no control characters.
 pub fn are_tags(tags: &str) -> bool {

@@ -10,7 +10,7 @@ use core::marker::PhantomData;
 pub struct RuleSet<R> {
     /// A bit for each rule that is turned off.
     #[cfg(any(test, feature = "mutants"))]
-    off: [u64; 4],
+    off: u64,
     rules: PhantomData<R>,
 }
 
@@ -18,7 +18,7 @@ impl<R> RuleSet<R> {
     /// All rules hold.
     pub const ALL: Self = Self {
         #[cfg(any(test, feature = "mutants"))]
-        off: [0; 4],
+        off: 0,
         rules: PhantomData,
     };
 }
@@ -39,19 +39,12 @@ impl<R: Into<u32>> RuleSet<R> {
     /// The same set of rules, but without `rule`.
     #[must_use]
     pub fn and_without(mut self, rule: R) -> Self {
-        let (word, bit) = Self::place(rule);
-        self.off[word] |= bit;
+        self.off |= 1 << rule.into();
         self
     }
 
     pub(crate) fn contains(self, rule: R) -> bool {
-        let (word, bit) = Self::place(rule);
-        self.off[word] & bit == 0
-    }
-
-    fn place(rule: R) -> (usize, u64) {
-        let number = rule.into();
-        ((number / u64::BITS) as usize, 1 << (number % u64::BITS))
+        self.off & 1 << rule.into() == 0
     }
 }
 

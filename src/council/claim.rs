@@ -1,232 +1,380 @@
-//! Whether this node leads right now, and the limits of its promises: rules 8 to 10 and 12 of `docs/council.md`.
+//! Rule 12: one entry in an outside store names the council that may lead. This file decides what to read and write;
+//! the driver only makes the calls.
 
-use super::promise::{NO_TRUE_TIME, Promise};
-use super::{Constants, Council, LeaseEnd, NOBODY, NoClaim, Now, Record, Rest, Role, Rule};
-use crate::time::{Duration, Instant, TimeWindow};
+use super::SILENCE;
+use super::constants::{CLAIM_LEASE_MS, Constants};
+use super::entry::{Entry, EntryError, EntryState, EntryText};
+use super::founding::unfitness;
+use super::kernel::Kernel;
+use super::lease::Now;
+use super::members::may_vote;
+use super::rules::Rule;
+use super::term::{CouncilId, Term};
+use crate::member::Swim;
+use crate::time::{Duration, Instant};
 
-impl Council {
-    /// The end of this node's lease, if the node leads at the time `now`. Call this again before each action that only
-    /// a leader may take.
-    ///
-    /// # Errors
-    /// [`NoClaim`] tells why this node does not lead.
-    pub fn claim(&self, now: &Now) -> Result<LeaseEnd, NoClaim> {
-        let (readings, now) = (now, &self.usable(now));
-        if self.role != Role::Leader {
-            return Err(NoClaim::NotElected);
+/// The time that news of a leader needs to arrive: after this node has started, or after a takeover.
+const NEWS_TIME: Duration = Duration::from_secs(2);
+
+/// One call of the claim store. Its answer is the entry that the store has afterwards.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::large_enum_variant, reason = "the core has no heap, and calls are rare")]
+pub enum ClaimCall {
+    /// Read the newest entry.
+    Read,
+    /// Write `new` if the entry is exactly `old`, or if there is none. This has to be atomic.
+    Swap {
+        /// The entry to replace; empty = there is none.
+        old: EntryText,
+        /// The new entry.
+        new: EntryText,
+    },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Read,
+    /// Remove a challenge, or write a missing entry again.
+    Defend,
+    Challenge,
+    Take,
+    End,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Call {
+    None,
+    Running,
+    /// It has begun before a disruption, so its answer may be of any age.
+    Void,
+}
+
+#[derive(Debug)]
+pub(super) struct Claim {
+    /// Those of a council that this node founds, unless it remembers others. `NONE` = this node has no store.
+    constants: Constants,
+    /// The last reading, if `has_read`, and when an answer has first shown it.
+    text: EntryText,
+    entry: Entry,
+    has_read: bool,
+    seen_at: Instant,
+    call: Call,
+    /// When the last call has begun.
+    called_at: Instant,
+    /// After a call that has failed or shown nothing new, no other begins before this instant.
+    paused_until: Instant,
+    /// The council that the last reading without a challenge has named, and until when it may lead.
+    right: (CouncilId, Instant),
+    /// The entry with which this node takes over. A write that has failed may still take effect.
+    taking: EntryText,
+    /// An operator has forced a recovery.
+    is_forced: bool,
+    /// The council that this node has forgotten, in order to end it.
+    ending: CouncilId,
+    /// Spreads the calls of many nodes: up to [`NEWS_TIME`].
+    jitter: Duration,
+    /// The next call, and when it is due.
+    next: (Instant, Step),
+}
+
+impl Claim {
+    pub(super) const NONE: Self = Self {
+        constants: Constants::NONE,
+        text: EntryText::new(),
+        entry: Entry::MISSING,
+        has_read: false,
+        seen_at: Instant::ZERO,
+        call: Call::None,
+        called_at: Instant::ZERO,
+        paused_until: Instant::ZERO,
+        right: (CouncilId::NONE, Instant::ZERO),
+        taking: EntryText::new(),
+        is_forced: false,
+        ending: CouncilId::NONE,
+        jitter: Duration::ZERO,
+        next: (Instant::ZERO, Step::Read),
+    };
+
+    pub(super) fn begin<const N: usize>(&mut self, swim: &mut Swim<N>, constants: Constants) {
+        self.constants = constants;
+        self.draw_jitter(swim);
+    }
+
+    pub(super) const fn is_used(&self) -> bool {
+        self.constants.claim_lease_ms.is_some()
+    }
+
+    /// The last entry that this node has read.
+    pub(super) fn entry(&self) -> Option<&Entry> {
+        self.has_read.then_some(&self.entry)
+    }
+
+    /// Until when the claim lets this node lead.
+    pub(super) fn right(&self, kernel: &Kernel) -> Instant {
+        if !self.is_used() && kernel.constants().claim_lease_ms.is_none() {
+            Instant::FAR_FUTURE
+        } else if self.right.0 == kernel.record().council {
+            self.right.1
+        } else {
+            Instant::ZERO
         }
-        if self.leadership.transfer().is_some() && self.follows(Rule::ReleaseEnds) || self.rests() {
-            return Err(NoClaim::Released);
-        }
-        if !self.has_committed_in_term() {
-            return Err(NoClaim::NotCommitted);
-        }
-        if !self.may_vote(now) {
-            return Err(NoClaim::NoClock);
-        }
-        let has_to_wait =
-            self.leadership.lease.is_waiting(now) && self.follows(Rule::WaitForPromises);
-        if has_to_wait || self.may_be_replaced(now.mono) {
-            return Err(NoClaim::Waiting);
-        }
-        self.effective_lease_end(readings)
-            .filter(|end| end.is_ahead(now))
-            .ok_or(NoClaim::NotAcknowledged)
     }
 
-    /// A [final](Rest::Final) rest lasts, even if a successor appears: another council may have a leader by then.
-    pub(crate) fn set_rest(&mut self, rest: Rest) {
-        if self.participation.rest != Rest::Final {
-            self.participation.rest = rest;
-        }
+    /// `D` in milliseconds, as the entry or the council says; 0 = for ever.
+    pub(super) fn lease_ms(&self, kernel: &Kernel) -> u32 {
+        let known = self.entry.lease_ms.or(kernel.constants().claim_lease_ms);
+        known.or(self.constants.claim_lease_ms).unwrap_or(0)
     }
 
-    pub(crate) const fn rest(&self) -> Rest {
-        self.participation.rest
-    }
-
-    /// Whether this node leaves as the last voter, and only waits in case another member can take over. Meanwhile it
-    /// stays elected, but does not claim to lead: new nodes that do not reach it may found another council.
-    #[must_use]
-    pub fn rests(&self) -> bool {
-        self.participation.rest != Rest::None && self.follows(Rule::RestAsLastVoter)
-    }
-
-    /// Whether this voter has seen no leader with a lease since its start. An elected node may still wait for earlier
-    /// leases or for the founding claim, and the next restart of a voter would prolong that. A node that has given its
-    /// vote up gets no heartbeats, so it waits for at most twice the longest promise.
-    #[must_use]
-    pub fn awaits_lease(&self, now: Instant) -> bool {
-        !self.participation.has_seen_lease
-            && (self.has_vote() || now < self.participation.awaits_lease_until)
-    }
-
-    /// The leader has confirmed that it had a valid lease at this instant.
-    pub(crate) fn note_confirmed_lease(&mut self, at: Instant) {
-        self.participation.has_seen_lease = true;
-        if self.has_passive_doubt() {
-            self.refute_doubt(at);
+    /// When this node may take the entry over if it has no leader since `leaderless_since`, and no leader removes the
+    /// challenge. Before it has read a challenge, this is an estimate.
+    pub(super) fn takeover_at(
+        &self,
+        kernel: &Kernel,
+        now: Instant,
+        leaderless_since: Instant,
+    ) -> Instant {
+        let lease = Duration::from_millis(self.lease_ms(kernel).into());
+        let lease = self.constants_for(kernel).stretched(lease);
+        let earliest = leaderless_since + SILENCE;
+        match self.entry.state {
+            EntryState::Challenged if !kernel.follows(Rule::AwaitClaimLease) => earliest,
+            EntryState::Challenged => earliest.max(self.seen_at + lease),
+            EntryState::Missing | EntryState::Ended if self.has_read => earliest,
+            _ => earliest.max(now) + lease,
         }
     }
 
-    /// Notes when this leader begins to lead.
-    pub(super) fn note_first_lease(&mut self, now: &Now) {
-        if self.leadership.first_lease_at == Instant::FAR_FUTURE && self.claim(now).is_ok() {
-            self.leadership.first_lease_at = now.mono;
-            self.participation.has_seen_lease = true;
-            // Somebody may recover the council again from now on.
-            self.participation.has_new_recovery = false;
+    /// Whether this node knows of no entry that keeps this council from leading.
+    pub(super) fn allows(&self, council: CouncilId) -> bool {
+        self.entry().is_none_or(|it| it.council == council)
+    }
+
+    pub(super) const fn force(&mut self) {
+        self.is_forced = true;
+    }
+
+    /// The constants of a council that this node founds: those that it remembers, with its own claim lease.
+    pub(super) fn constants_for(&self, kernel: &Kernel) -> Constants {
+        let known = Some(*kernel.constants()).filter(Constants::are_valid);
+        Constants {
+            claim_lease_ms: self.constants.claim_lease_ms,
+            ..known.unwrap_or(self.constants)
         }
     }
 
-    /// The time at which the leases of earlier leaders are over and this leader can claim to lead. If the leader also
-    /// waits for its driver (`Node::set_checks_end`), it may lead sooner. `None` unless
-    /// [`claim`](Self::claim) returns [`NoClaim::Waiting`]. Call [`handle_timeout`](Self::handle_timeout) at that time,
-    /// so that the leader remembers that the wait is over. Without this call, it might wait again when its bounded
-    /// clock gets a wider window.
-    #[must_use]
-    pub fn claim_starts_at(&self, now: &Now) -> Option<Instant> {
-        let waits = self.claim(now) == Err(NoClaim::Waiting);
-        let leases_end_at = self.leadership.lease.earlier_end_at(&self.usable(now));
-        let checked_at = self.leadership.end_check().map_or(Instant::ZERO, |check| check.until);
-        let checked_at = checked_at.max(self.awaits_clocks_until());
-        let checked_at = checked_at.max(self.doubts_until().unwrap_or(Instant::ZERO));
-        waits.then(|| leases_end_at.max(checked_at).max(self.attendance.news_until()))
-    }
-
-    /// Until when this elected node waits for earlier leases at least, even if a slower clock counts the time from `now`.
-    pub(crate) fn least_wait_end(&self, now: &Now) -> Instant {
-        let lease = &self.leadership.lease;
-        let rest = lease.earlier().until.since(now.mono);
-        let waits = lease.is_waiting(&self.usable(now));
-        if waits { now.mono + self.record.state.constants.shortened(rest) } else { now.mono }
-    }
-
-    /// Whether this elected node lacks a lease for another reason than earlier leases, whose end it knows. A leader that
-    /// transfers its leadership waits for no lease.
-    pub(crate) fn has_open_wait(&self, now: &Now) -> bool {
-        match self.claim(now) {
-            Ok(_) | Err(NoClaim::NotElected | NoClaim::Released) => false,
-            Err(NoClaim::Waiting) => {
-                self.may_be_replaced(now.mono) || !self.is_acknowledged_in_time(now)
+    /// Takes the next step to the end of the council that this retired node has led. Returns whether all is done.
+    pub(super) fn end_council<const N: usize>(
+        &mut self,
+        kernel: &mut Kernel,
+        swim: &mut Swim<N>,
+        now: &Now,
+    ) -> bool {
+        if kernel.record().council.is_some() {
+            if kernel.told().lasts(now) && kernel.follows(Rule::AwaitToldAtEnd) {
+                return false;
             }
-            Err(NoClaim::NotCommitted | NoClaim::NoClock | NoClaim::NotAcknowledged) => true,
+            (self.ending, self.paused_until) = (kernel.record().council, Instant::ZERO);
+            super::forget(kernel, swim, now);
         }
+        !self.is_kept()
     }
 
-    /// Whether the last heartbeat that this node has got has shown that its sender has no lease yet.
-    pub(crate) const fn has_heard_of_wait(&self) -> bool {
-        self.election.is_leader_waiting
+    /// Whether the entry may still name the council that this node has begun to end.
+    pub(super) fn is_kept(&self) -> bool {
+        let is_named = self.entry.council == self.ending && self.entry.state != EntryState::Ended;
+        self.ending.is_some() && (is_named || !self.has_read)
     }
 
-    /// Grants a client lease: a client may rely on this leader for `for_ms` milliseconds, and a successor waits until
-    /// this time is over. Returns the end of the leader's own lease. Returns `None` if this node does not lead, or if
-    /// its own lease would end before the client lease.
-    pub fn grant_client_lease(&mut self, now: &Now, for_ms: u32) -> Option<LeaseEnd> {
-        let end = self.claim(now).ok()?;
-        let later = self.usable(now).after_client_lease(for_ms, &self.record.state.constants);
-        if !end.is_ahead(&later) {
-            return None;
+    pub(super) fn handle_disruption(&mut self, now: Instant) {
+        if self.call == Call::Running {
+            self.call = Call::Void;
         }
-        let true_ns = later.window.map_or(NO_TRUE_TIME, |window| window.latest_ns());
-        self.promises.extend_client_lease(Promise { true_ns, until: later.mono });
-        Some(end)
+        (self.right.1, self.seen_at, self.paused_until) = (Instant::ZERO, now, Instant::ZERO);
+        self.taking.clear();
     }
 
-    /// Whether this leader's lease is safe even if one kind of clock fails: either the bounded clocks or the monotonic
-    /// ones may be wrong by more than their bound. `docs/council.md` has the conditions, under "Safe on either clock".
-    #[must_use]
-    pub fn is_safe_on_either(&self, now: &Now) -> bool {
-        let me = self.settings.me.id;
-        let is_bounded = |id| self.peers.get(id).is_some_and(|peer| peer.records_true_time);
-        let mut voters = self.record.state.configuration.voters();
-        self.remembers_true_time(now)
-            && !self.ignores_window()
-            && self.leadership.lease.are_earlier_over(&self.usable(now))
-            && voters.all(|v| v.id == me || is_bounded(v.id))
+    pub(super) fn poll_timeout(&self) -> Instant {
+        if self.is_used() && self.call == Call::None { self.next.0 } else { Instant::FAR_FUTURE }
     }
 
-    /// Whether this node has a usable bounded clock, and has forgotten no promise that may still last on that clock.
-    pub(super) fn remembers_true_time(&self, now: &Now) -> bool {
-        self.usable(now).window.is_some_and(|window| self.promises.are_known(window))
-    }
-
-    /// Whether this node needs a bounded clock to vote and lead, and has no usable one.
-    #[must_use]
-    pub fn lacks_clock(&self, now: &Now) -> bool {
-        self.lacks_clock_for(now, &self.record.state.constants)
-    }
-
-    /// Like [`lacks_clock`](Self::lacks_clock), in a council with these constants.
-    #[must_use]
-    pub fn lacks_clock_for(&self, now: &Now, constants: &Constants) -> bool {
-        self.settings.require_clock && usable_for(now, constants).window.is_none()
-    }
-
-    /// Rule 9: the shortest lease that this node's bounded clock allows: four times the width of its window. Twice the
-    /// width would be enough, but the window may grow. Returns zero if the node does not need a bounded clock. Returns
-    /// `None` if it needs one and has none.
-    pub(crate) fn shortest_lease_for_clock(&self, now: &Now) -> Option<Duration> {
-        if !self.settings.require_clock {
-            return Some(Duration::ZERO);
-        }
-        now.window.is_some().then(|| now.window_width().times(4))
-    }
-
-    /// Whether this node may vote and acknowledge heartbeats. A node that may not do this may not lead either.
-    pub(super) fn may_vote(&self, now: &Now) -> bool {
-        let abstains = self.shares_id() && self.follows(Rule::SharedIdAbstains);
-        !abstains && !self.has_resumed_doubt() && !self.lacks_clock(now)
-    }
-
-    /// The clock readings `now`, without the window of true time if that is too wide for the leases of this council.
-    pub(super) fn usable(&self, now: &Now) -> Now {
-        usable_for(now, &self.record.state.constants)
-    }
-
-    /// Rule 9: assumes that this node has made the longest promise that is possible. Call this when the node cannot
-    /// know its promises, for example after a restart.
-    pub(crate) fn assume_longest_promise(&mut self, now: &Now) {
-        let Record { state, voted_for, .. } = self.record.get();
-        let has_voted = *voted_for != NOBODY;
-        let has_state = !state.configuration.is_empty();
-        let may_have_promised = has_voted || has_state || self.ended().is_some();
-        if !may_have_promised || !self.follows(Rule::RestartAtMost) {
+    /// Plans the next call. `leaderless_since` = since when this node has known no leader of any council.
+    pub(super) fn plan<const N: usize>(
+        &mut self,
+        kernel: &Kernel,
+        swim: &Swim<N>,
+        now: &Now,
+        leaderless_since: Option<Instant>,
+    ) {
+        if !self.is_used() {
             return;
         }
-        self.promises.forget(now, &self.record.state.constants);
-        self.note_long_promise(now.mono, self.record.state.constants.promise());
-        self.limit_promises(now);
+        self.is_forced &= leaderless_since.is_some();
+        let leaderless_since = leaderless_since.filter(|_| may_vote(&swim.own_member()));
+        let reading = self.reading_due(kernel, now.mono, leaderless_since);
+        let write = self.write_due(kernel, swim, now, leaderless_since).filter(|_| self.has_read);
+        let (due, step) =
+            write.filter(|(due, _)| *due <= reading.max(now.mono)).unwrap_or((reading, Step::Read));
+        self.next = (due.max(self.paused_until), step);
     }
 
-    /// The constants of this council, with one exception: after a forced recovery, another council of the same origin
-    /// may have a greater `promise_ms`. If this node knows of one, it uses the greater value.
-    pub(super) fn limits(&self) -> Constants {
-        let constants = self.record.state.constants;
-        Constants { promise_ms: constants.promise_ms.max(self.other_promise.ms), ..constants }
+    fn reading_due(
+        &self,
+        kernel: &Kernel,
+        now: Instant,
+        leaderless_since: Option<Instant>,
+    ) -> Instant {
+        let is_voter = kernel.record().has_vote() || kernel.is_asked(now);
+        let period = self.period(kernel);
+        if is_voter && now < self.right(kernel) {
+            self.called_at + period
+        } else if is_voter || self.is_kept() {
+            Instant::ZERO
+        } else if let Some(since) = leaderless_since {
+            let next = if self.has_read { self.called_at + period.scale(1, 2) } else { since };
+            next.max(since + patience(kernel)) + self.jitter.scale(1, 2)
+        } else {
+            Instant::FAR_FUTURE
+        }
     }
 
-    /// Rule 9: shortens stored promises to the longest one that this node could make now. Longer ones were stored when
-    /// its clock had a wider window. Also remembers whether the leases of earlier leaders are over.
-    pub(super) fn limit_promises(&mut self, now: &Now) {
-        let constants = self.limits();
-        self.promises.assume_in_true_time(now, &constants);
-        let usable = self.usable(now);
-        let longest = usable.longest_promise(&constants);
-        self.promises.limit(longest);
-        self.remember_old_voter(now.mono);
-        self.limit_long_promise(now.mono, constants.promise());
-        let longest_wait = self.with_room_for_margin(longest);
-        self.election.limit_earlier_leases(longest_wait);
-        self.leadership.lease.drop_expired(&usable);
-        self.leadership.lease.limit(longest_wait);
-        self.peers.limit_true_time(longest.true_ns);
+    /// The write that the last reading calls for. If the entry has changed since, the write only reads it.
+    fn write_due<const N: usize>(
+        &self,
+        kernel: &Kernel,
+        swim: &Swim<N>,
+        now: &Now,
+        leaderless_since: Option<Instant>,
+    ) -> Option<(Instant, Step)> {
+        let Entry { state, council, .. } = self.entry;
+        if self.ending.is_some() {
+            let may_write = self.is_kept() && kernel.poll_persist().is_none();
+            return may_write.then_some((Instant::ZERO, Step::End));
+        }
+        let is_challenged = state == EntryState::Challenged && council == kernel.record().council;
+        if kernel.has_promises(now) && (is_challenged || state == EntryState::Missing) {
+            return Some((Instant::ZERO, Step::Defend));
+        }
+        let since = leaderless_since?;
+        if unfitness(kernel, swim, now, &self.constants_for(kernel)).is_some() {
+            return None;
+        }
+        match state {
+            _ if self.is_forced && self.lease_ms(kernel) == 0 => Some((Instant::ZERO, Step::Take)),
+            EntryState::Missing | EntryState::Ended => Some((since + patience(kernel), Step::Take)),
+            _ if self.lease_ms(kernel) == 0 => None,
+            EntryState::Held => Some((
+                (since + SILENCE).max(self.seen_at + NEWS_TIME) + self.jitter,
+                Step::Challenge,
+            )),
+            EntryState::Challenged => Some((self.takeover_at(kernel, now.mono, since), Step::Take)),
+        }
+    }
+
+    /// The call that has to begin now. `unix_secs` is for the id of a new council.
+    pub(super) fn poll_call<const N: usize>(
+        &mut self,
+        kernel: &Kernel,
+        swim: &mut Swim<N>,
+        now: Instant,
+        unix_secs: u64,
+    ) -> Option<ClaimCall> {
+        if now < self.poll_timeout() {
+            return None;
+        }
+        (self.call, self.called_at) = (Call::Running, now);
+        let record = kernel.record();
+        let term = self.entry.term.at_least(record.term_above());
+        let known = Entry { term, lease_ms: Some(self.lease_ms(kernel)), ..self.entry };
+        let new = match self.next.1 {
+            Step::Read => return Some(ClaimCall::Read),
+            Step::Defend => Entry { state: EntryState::Held, council: record.council, ..known },
+            Step::Challenge => Entry { state: EntryState::Challenged, ..known },
+            Step::End => Entry { state: EntryState::Ended, ..known },
+            Step::Take => {
+                let recoveries =
+                    known.council.next_recoveries().max(record.council.next_recoveries());
+                Entry {
+                    state: EntryState::Held,
+                    council: super::draw_council(swim, recoveries, unix_secs),
+                    term: term.at_least(Term::at_unix_secs(unix_secs)),
+                    lease_ms: self.constants.claim_lease_ms,
+                }
+            }
+        };
+        let mut new = new.text(swim.draw_id());
+        if self.next.1 == Step::Take {
+            if self.taking.is_empty() {
+                self.taking.clone_from(&new);
+            }
+            new.clone_from(&self.taking);
+        }
+        Some(ClaimCall::Swap { old: self.text.clone(), new })
+    }
+
+    /// Handles the answer to the last call; `None` = the call has failed.
+    pub(super) fn handle_answer<const N: usize>(
+        &mut self,
+        kernel: &mut Kernel,
+        swim: &mut Swim<N>,
+        now: &Now,
+        answer: Option<&str>,
+    ) -> Result<(), EntryError> {
+        if core::mem::replace(&mut self.call, Call::None) != Call::Running {
+            return Ok(());
+        }
+        self.draw_jitter(swim);
+        let pause = self.period(kernel).scale(1, 10).min(NEWS_TIME);
+        self.paused_until = now.mono + pause + self.jitter.min(pause);
+        let Some(text) = answer else { return Ok(()) };
+        let entry = Entry::parse(text)?;
+        let is_taken = !text.is_empty() && text == self.taking;
+        if !self.has_read || text != self.text {
+            self.text = text.try_into().map_err(|_| EntryError::Malformed)?;
+            (self.entry, self.has_read, self.seen_at) = (entry, true, now.mono);
+            self.paused_until = Instant::ZERO;
+            self.taking.clear();
+        }
+
+        let own = kernel.record().council;
+        let has_ended = entry.state == EntryState::Ended && entry.council == own;
+        if is_taken || has_ended || entry.council.recoveries > own.recoveries {
+            super::forget(kernel, swim, now);
+        }
+        if is_taken {
+            let constants = self.constants_for(kernel);
+            kernel.found(
+                now,
+                entry.council,
+                entry.term,
+                constants,
+                core::mem::take(&mut self.is_forced),
+            );
+        }
+        let is_heeded =
+            entry.state == EntryState::Challenged && kernel.follows(Rule::HeedChallenge);
+        if entry.council.is_some() && entry.state != EntryState::Ended && !is_heeded {
+            let from = if kernel.follows(Rule::CountFromStart) { self.called_at } else { now.mono };
+            let lease = Duration::from_millis(self.lease_ms(kernel).into());
+            let until = from + self.constants_for(kernel).shortened(lease);
+            self.right =
+                (entry.council, if lease == Duration::ZERO { Instant::FAR_FUTURE } else { until });
+        }
+        Ok(())
+    }
+
+    /// The time between two readings of a voter.
+    fn period(&self, kernel: &Kernel) -> Duration {
+        let lease_ms = Some(self.lease_ms(kernel)).filter(|it| *it != 0);
+        Duration::from_millis(lease_ms.unwrap_or(CLAIM_LEASE_MS).into()).scale(1, 3)
+    }
+
+    fn draw_jitter<const N: usize>(&mut self, swim: &mut Swim<N>) {
+        self.jitter = Duration::from_micros(swim.draw_id() % NEWS_TIME.as_micros());
     }
 }
 
-/// The clock readings `now`, without the window of true time if that is wider than half a lease, or begins before 1970.
-fn usable_for(now: &Now, constants: &Constants) -> Now {
-    let widest_ns = constants.widest_window_ns();
-    let is_usable = |w: &TimeWindow| w.width_ns() <= widest_ns && w.earliest_ns() > NO_TRUE_TIME;
-    Now { mono: now.mono, window: now.window.filter(is_usable) }
+/// For how long a node does without a leader before it takes an entry that nobody holds.
+const fn patience(kernel: &Kernel) -> Duration {
+    if kernel.record().council.is_some() { SILENCE } else { NEWS_TIME }
 }

@@ -1,236 +1,364 @@
-//! How a council is founded: by one node alone, or by several nodes with the same list of founders.
+//! Rule 9: how a council is founded without a claim, and when a forced recovery is refused.
 
-use super::relation::{is_recovered, origin};
-use super::{
-    Configuration, Constants, Council, Now, Record, Role, Rule, State, Term, Version, Voters,
-};
+use core::fmt;
+
+use heapless::Vec;
+use serde::{Deserialize, Serialize};
+
+use super::configuration::Voter;
+use super::constants::Constants;
+use super::kernel::Kernel;
+use super::lease::Now;
+use super::members::may_vote;
+use super::message::Mood;
+use super::term::NOBODY;
 use crate::address::Address;
-use crate::time::Instant;
+use crate::limits::VOTERS;
+use crate::member::Swim;
+use crate::rng::mix;
+use crate::time::{Duration, Instant};
 
-impl Council {
-    /// Whether this node has begun to found a council, alone or with others, and does not have the council's first
-    /// version yet.
-    #[must_use]
-    pub fn is_founding(&self) -> bool {
-        !self.has_council() && !self.record.state.configuration.is_empty()
+/// A founder asks the members twice in a period, and at least so often.
+const LONGEST_ROUND: Duration = Duration::from_millis(500);
+/// It founds when it has had the lowest id for so many rounds. What it has heard counts for as long.
+const ROUNDS: u32 = 4;
+/// A founder without seeds waits for so many periods: the members of an existing council may contact it.
+const PERIODS_TO_BE_FOUND: u32 = 5;
+/// How many members it asks in a round. Any two founders then ask a member in common, or each other.
+const ASKED: usize = 32;
+
+/// Why a node does not begin to found a council.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FoundError {
+    /// The constants are not [valid](Constants::are_valid).
+    Constants,
+    /// The list does not have 1 to 7 different, usable addresses.
+    List,
+    /// The list lacks this node.
+    NotListed,
+}
+
+impl fmt::Display for FoundError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Constants => "the constants are out of range",
+            Self::List => "the founders must be 1 to 7 different addresses",
+            Self::NotListed => "the advertised address of this node is not among the founders",
+        })
     }
+}
 
-    /// Whether this node can still give up the council that it founds, and join another one.
-    ///
-    /// - A founder on a list can give up until it has the first version of the council.
-    /// - A node that founds alone can give up until it commits that version: before the commit, no other node has it.
-    ///   After a restart, [`may_have_given_up_founding`](Self::may_have_given_up_founding) applies instead.
-    pub(crate) fn can_give_up_founding(&self) -> bool {
-        self.is_founding() || self.founds_alone && self.committed == Version::ZERO
+impl core::error::Error for FoundError {}
+
+/// What keeps a node from founding a council, or from taking the claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The node has the tag `voter=never`, or is about to exit.
+    Declines,
+    /// It lacks the bounded clock that it needs.
+    Clock,
+    /// Its disk has not stored its record.
+    Disk,
+    /// This live member may vote, and speaks another version of the council.
+    OtherVersion(Address),
+    /// This live member remembers a council that has no leader.
+    Remembered(Address),
+    /// No more than half of its seeds are live members, counting itself.
+    Seeds,
+    /// This listed founder has not said that it has the same list.
+    Founder(Address),
+}
+
+/// Why a node refuses a forced recovery.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecoverError {
+    /// It belongs to no council.
+    Unknown,
+    /// It knows a leader.
+    Leader,
+    /// Most voters are alive, or it has not had the time to find out.
+    VotersAlive,
+    /// It could not lead.
+    Unfit(Obstacle),
+    /// The council has a claim, and this node cannot read it.
+    NoClaimStore,
+    /// A node takes the claim over by itself, after about this time.
+    Claim(Duration),
+}
+
+impl fmt::Display for RecoverError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unknown => "this node belongs to no council; recover it on a node that does",
+            Self::Leader => "the cluster has a leader",
+            Self::VotersAlive => "most voters are alive, or this node has only just started",
+            Self::Unfit(obstacle) => return write!(f, "this node could not lead: {obstacle}"),
+            Self::NoClaimStore => {
+                "the cluster has a claim, so only a node with --bootstrap-cmd can replace its voters"
+            }
+            Self::Claim(left) => {
+                let seconds = left.as_millis().div_ceil(1_000);
+                return write!(f, "the cluster has a claim, and heals itself in about {seconds} s");
+            }
+        })
     }
+}
 
-    /// Whether the founder of a council with this version may still give it up. The first release never does, and its
-    /// terms begin at 1.
-    pub(crate) fn may_be_given_up(&self, version: Version) -> bool {
-        version.seq == 1 && !version.term.is_counted_from_1(self.least_term)
-    }
+impl core::error::Error for RecoverError {}
 
-    /// Whether this node has founded its council alone since its start, and has followed no other leader.
-    pub(crate) const fn has_founded_alone(&self) -> bool {
-        self.founds_alone
-    }
-
-    /// Whether this node founded its council alone, and may have given it up before a restart. The node cannot know: it
-    /// may have stopped before its disk stored that the council was given up. See "Alone" in `docs/council.md`.
-    pub(crate) fn may_have_given_up_founding(&self) -> bool {
-        self.is_at_first_version() && self.is_only_voter() && self.committed == Version::ZERO
-    }
-
-    /// Whether the founders of this node's council may have given it up, and joined another one. This is possible only
-    /// before the council has a second version. The section "After the first version" of `docs/council.md` has the
-    /// conditions.
-    pub(crate) fn may_have_been_given_up(&self) -> bool {
-        let configuration = &self.record.state.configuration;
-        let is_here = |id| self.peers.get(id).is_none_or(|peer| !peer.is_elsewhere);
-        self.may_have_given_up_founding()
-            || self.is_at_first_version()
-                && (!configuration.contains(self.settings.me.id)
-                    || !configuration.has_quorum(&is_here))
-    }
-
-    /// Whether this node has the first version of its council, and no later one. The first version after a forced
-    /// recovery does not count.
-    pub(super) fn is_at_first_version(&self) -> bool {
-        let Record { cluster, state, .. } = self.record();
-        self.has_council() && !is_recovered(*cluster) && state.id.seq == 1
-    }
-
-    /// Notes that the node `id` belongs to another council. Such a node does not vote in this council.
-    pub(crate) fn note_elsewhere(&mut self, id: u64) {
-        self.peers.note_elsewhere(id, true);
-    }
-
-    /// If this node may have given up its council, it starts no election before `until`. This leaves time to join
-    /// another council.
-    pub(crate) fn wait_for_other_council(&mut self, now: &Now, until: Instant) {
-        if self.may_have_given_up_founding() && until > self.election.earliest_at() {
-            self.election.set_earliest(until);
-            self.step_down(now);
-            self.restart_election_timeout(now);
+impl fmt::Display for Obstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Declines => f.write_str("it has voter=never, or is about to exit"),
+            Self::Clock => f.write_str("it needs a clock with a bound; see: midge clock"),
+            Self::Disk => f.write_str("it waits for its disk"),
+            Self::OtherVersion(member) => {
+                write!(f, "{member} runs a midge with another council; stop or upgrade it")
+            }
+            Self::Remembered(member) => {
+                write!(f, "{member} remembers a council without a leader; see midge status there")
+            }
+            Self::Seeds => f.write_str("it waits until more than half of its seeds answer"),
+            Self::Founder(founder) => {
+                write!(f, "it waits until {founder} runs with the same --bootstrap-members")
+            }
         }
     }
+}
 
-    /// Ends the wait of [`wait_for_other_council`](Self::wait_for_other_council) for the next election timeout.
-    pub(crate) fn end_wait_for_other_council(&mut self) {
-        if self.may_have_given_up_founding() {
-            self.election.set_earliest(Instant::ZERO);
-        }
+/// What keeps this node from being the only voter of a new council with these constants.
+pub(super) fn unfitness<const N: usize>(
+    kernel: &Kernel,
+    swim: &Swim<N>,
+    now: &Now,
+    constants: &Constants,
+) -> Option<Obstacle> {
+    if kernel.report().mood != Mood::Stays || !may_vote(&swim.own_member()) {
+        Some(Obstacle::Declines)
+    } else if kernel.lacks_clock_for(now, constants) {
+        Some(Obstacle::Clock)
+    } else if kernel.poll_persist().is_some() {
+        Some(Obstacle::Disk)
+    } else {
+        swim.foreign_voter().map(Obstacle::OtherVersion)
     }
+}
 
-    /// The term of the next election. The section "State" of `docs/council.md` has the rules.
-    pub(super) fn next_term(&self, now: &Now) -> Term {
-        // The tokens of locks depend on the number of the term, and not on its generation. They must not fall, so the
-        // number does not fall when the generation rises.
-        let next = self.record.term.next().with_number_at_least(self.record.state.id.term);
-        if !self.follows(Rule::TermsFromTime) {
-            next
-        } else if self.is_founding() {
-            next.greatest_parts(self.least_term).greatest_parts(self.least_term_of_most_founders())
-        } else if self.may_have_given_up_founding() && self.is_behind_announced() {
-            // This founder may never have led, and has heard of greater tokens since its restart.
-            next.greatest_parts(self.greatest_announced.next())
-                .with_number_at_least(self.least_term)
-        } else if self.may_lack_terms_above(next) || next.is_counted_from_1(self.least_term) {
-            // After a restart, the disks may be from a backup, which lacks the last terms. Tokens still have to rise,
-            // so the number is at least the Unix time. The same applies to a council of the first release, which
-            // counts its terms from 1. The generation stays the same: a later one would look like a forced recovery.
-            next.with_number_at_least(self.least_term.max(self.least_term_of_voters(now.mono)))
-        } else {
-            // This is usually the very next term: a new leader inherits locks only from the term right before its own.
-            next.with_number_at_least(self.least_term_of_voters(now.mono))
-        }
-    }
+/// A founder's question, or the answer of a node without a council. Any other node answers with its announcement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Intent {
+    /// Whether this is the answer.
+    pub is_answer: bool,
+    /// In a question, the id of the sender if nothing keeps it from founding. In an answer, the lowest such id that the
+    /// sender has heard lately. [`NOBODY`] = none.
+    #[serde(with = "postcard::fixint::le")]
+    pub founder: u64,
+    /// A digest of the sender's list of founders; 0 = it has none.
+    #[serde(with = "postcard::fixint::le")]
+    pub list: u64,
+}
 
-    /// The greatest least term that most founders reach. They tell theirs with their pre-votes, so a single clock that
-    /// is behind does not lower the tokens. A single one that is ahead has no effect here either.
-    fn least_term_of_most_founders(&self) -> Term {
-        let told = |id| self.peers.get(id).map_or(self.least_term, |it| it.least_term);
-        let is_reached =
-            |term: &Term| self.record.state.configuration.has_quorum(&|id| told(id) >= *term);
-        let most = self.peers.iter().map(|it| it.least_term).filter(is_reached).max();
-        most.filter(|_| self.follows(Rule::TimeOfMostFounders)).unwrap_or(Term::ZERO)
-    }
+#[derive(Debug)]
+pub(super) struct Founding {
+    /// [`Constants::NONE`] = this node founds no council.
+    constants: Constants,
+    /// The listed founders, each with the instant until which its consent counts; empty = this node founds alone.
+    list: Vec<(Address, Instant), VOTERS>,
+    /// The lowest founder that has asked this node, and until when that counts.
+    lowest: (u64, Instant),
+    /// For how many rounds this node has been the lowest founder without an obstacle.
+    rounds: u32,
+    round_at: Instant,
+    has_answer: bool,
+    /// How many members the present round still has to ask, and the turn of the next one.
+    asks_left: usize,
+    turn: usize,
+    answers: Vec<Address, 4>,
+    /// The last member that has told of a council without a leader.
+    remembering: Voter,
+}
 
-    /// The version that this leader proposes next. The tokens of locks begin with the version's
-    /// [`lock_block`](Version::lock_block). This block rises with each version, but as little as possible. It must not
-    /// get ahead of the Unix time, from which a council that replaces this one takes its first tokens.
-    pub(super) fn next_version(&self) -> Version {
-        let Record { term, state, .. } = self.record.get();
-        // Only the first version has `seq` 1. A forced recovery sets `seq` to 0, so that a first version follows. A
-        // founder that has not committed its first version proposes it again.
-        let is_first =
-            !self.has_council() || state.id.seq == 0 || self.may_have_given_up_founding();
-        let least_seq = self.block_to_exceed().saturating_add(1).saturating_sub(term.number());
-        Version { term: *term, seq: if is_first { 1 } else { least_seq.max(2) } }
-    }
+impl Founding {
+    pub(super) const NONE: Self = Self {
+        constants: Constants::NONE,
+        list: Vec::new(),
+        lowest: (NOBODY, Instant::ZERO),
+        rounds: 0,
+        round_at: Instant::ZERO,
+        has_answer: false,
+        asks_left: 0,
+        turn: 0,
+        answers: Vec::new(),
+        remembering: Voter::NONE,
+    };
 
-    /// The founders on the list that have not agreed to the founding yet. A live founder that never agrees has another
-    /// list, or cannot vote.
-    pub fn missing_founders(&self) -> impl Iterator<Item = Address> {
-        let is_asking = self.is_founding() && self.role == Role::PreCandidate;
-        let asked = self.peers.iter().map(|peer| peer.voter).filter(move |_| is_asking);
-        asked.filter(|voter| !self.election.has_pre_vote(voter.id)).map(|voter| voter.address)
-    }
-
-    /// Sets the least term for a council that this node founds or recovers, and for the first elections after a
-    /// restart. Pass [`Term::at_unix_secs`] of the present time. Then new fencing tokens are greater than all earlier
-    /// ones, even if no node remembers those.
-    pub const fn set_least_term(&mut self, term: Term) {
-        self.least_term = term;
-    }
-
-    /// Notes a version that a member has announced, of any council. A resource may have seen the fencing tokens of this
-    /// version. So this node takes greater ones when it founds, recovers or overtakes a council, even if the clock is
-    /// behind them.
-    pub(crate) fn note_announced_version(&mut self, version: Version) {
-        self.greatest_announced =
-            self.greatest_announced.greatest_parts(version.term.raised_by(version.seq));
-    }
-
-    /// Whether a member has announced greater fencing tokens than those of this node's term, for a leader or for locks.
-    pub(crate) fn is_behind_announced(&self) -> bool {
-        self.record.term.greatest_parts(self.greatest_announced) > self.record.term
-    }
-
-    /// Founds a council with this node as its only voter. `cluster` is the new cluster id: the section "State" of
-    /// `docs/council.md` says how to draw it. Returns `false`, and changes nothing, if the node belongs to a council
-    /// already, or an argument is invalid.
-    pub fn found(&mut self, now: &Now, cluster: u64, constants: Constants) -> bool {
-        let me = [self.settings.me].into_iter().collect();
-        let has_begun = self.begin_founding(cluster, me, Version::ZERO, constants);
-        if has_begun {
-            self.start_election(now);
-        }
-        has_begun
-    }
-
-    /// Founds a council together with other nodes, which have the same list of founders. `list` is a hash of this list.
-    /// If a founder restarts with another id, call this again with the new id. Returns `false`, and changes nothing, if
-    /// the node belongs to a council already, is no founder, or an argument is invalid.
-    ///
-    /// Each founder has to keep its record on a disk. Founders that forget their council at a restart could found a
-    /// second one, with another leader.
-    pub fn found_with(
+    /// `list` is `None` for a node that founds alone.
+    pub(super) fn begin(
         &mut self,
+        own: Address,
+        list: Option<&[Address]>,
+        constants: Constants,
+    ) -> Result<(), FoundError> {
+        let founders = list.unwrap_or_default();
+        let is_sound = |(at, it): (usize, &Address)| it.is_usable() && !founders[..at].contains(it);
+        if !constants.are_valid() {
+            return Err(FoundError::Constants);
+        } else if founders.len() > VOTERS || !founders.iter().enumerate().all(is_sound) {
+            return Err(FoundError::List);
+        } else if list.is_some_and(|it| !it.contains(&own)) {
+            return Err(FoundError::NotListed);
+        }
+        let consent =
+            |it: &Address| (*it, if *it == own { Instant::FAR_FUTURE } else { Instant::ZERO });
+        self.list = founders.iter().map(consent).collect();
+        (self.constants, self.rounds) = (constants, 0);
+        Ok(())
+    }
+
+    pub(super) fn is_active(&self, kernel: &Kernel) -> bool {
+        self.constants != Constants::NONE && !kernel.record().council.is_some()
+    }
+
+    pub(super) fn poll_timeout(&self, kernel: &Kernel) -> Instant {
+        if self.is_active(kernel) { self.round_at } else { Instant::FAR_FUTURE }
+    }
+
+    pub(super) fn note_remembering<const N: usize>(&mut self, swim: &Swim<N>, address: Address) {
+        self.remembering = Voter { id: swim.present_id(address).unwrap_or(NOBODY), address };
+        self.rounds = 0;
+    }
+
+    /// A live member that remembers a council. One that has got another id since has forgotten it.
+    pub(super) fn remembering<const N: usize>(&self, swim: &Swim<N>) -> Option<Address> {
+        let Voter { id, address } = self.remembering;
+        let is_same = id == NOBODY || swim.present_id(address).is_none_or(|it| it == id);
+        (is_same && swim.is_live(&address)).then_some(address)
+    }
+
+    pub(super) fn obstacle<const N: usize>(
+        &self,
+        kernel: &Kernel,
+        swim: &Swim<N>,
         now: &Now,
-        cluster: u64,
-        founders: &Voters,
-        list: u32,
-        constants: Constants,
-    ) -> bool {
-        // Founders vote only for candidates with the same version. So the version contains the hash of their list.
-        let id = Version { term: Term::ZERO, seq: 1 + u64::from(list) };
-        let state = &self.record.state;
-        let is_same = state.id == id && state.configuration.old_set() == founders;
-        let is_founder = founders.contains(&self.settings.me);
-        let is_sound = Configuration::from_parts(founders.clone(), Voters::new()).is_some();
-        if is_same
-            || !is_founder
-            || !is_sound
-            || !self.begin_founding(cluster, founders.clone(), id, constants)
-        {
-            return is_same;
-        }
-        self.step_down(now);
-        self.update_peers();
-        self.restart_election_timeout(now);
-        true
+    ) -> Option<Obstacle> {
+        let silent = self.list.iter().find(|(_, until)| now.mono >= *until);
+        let lacks_seeds = || self.list.is_empty() && !swim.reaches_most_seeds();
+        self.remembering(swim)
+            .map(Obstacle::Remembered)
+            .or_else(|| unfitness(kernel, swim, now, &self.constants))
+            .or(silent.map(|(address, _)| Obstacle::Founder(*address)))
+            .or_else(|| lacks_seeds().then_some(Obstacle::Seeds))
     }
 
-    fn begin_founding(
+    /// Returns the constants if this node has to found a council now.
+    pub(super) fn run<const N: usize>(
         &mut self,
-        cluster: u64,
-        founders: Voters,
-        id: Version,
-        constants: Constants,
-    ) -> bool {
-        let belongs = self.has_council() || self.awaits_state();
-        if belongs || origin(cluster) == 0 || !constants.are_valid() {
-            return false;
+        kernel: &Kernel,
+        swim: &Swim<N>,
+        now: &Now,
+    ) -> Option<Constants> {
+        if !self.is_active(kernel) || now.mono < self.round_at {
+            return None;
         }
-        self.founds_alone = founders.len() == 1;
-        self.count_marks_as_announced();
-        if self.is_behind_announced() {
-            // The first election has a later term, whichever founder begins it.
-            self.record.enter_term(self.record.term.greatest_parts(self.greatest_announced));
-        }
-        let configuration = Configuration::of(founders);
-        self.record.change(|record| {
-            record.cluster = cluster;
-            record.state = State { id, configuration, constants, release: None };
-        });
-        true
+        let round = round(swim);
+        // A node that was paused has not read what the others have sent meanwhile.
+        let was_paused = now.mono > self.round_at + round.times(ROUNDS);
+        let is_able = self.obstacle(kernel, swim, now).is_none();
+        let is_lowest = self.lowest(now.mono).is_none_or(|it| it >= kernel.me().id);
+        self.rounds = if !is_able {
+            0
+        } else if is_lowest && !was_paused {
+            self.rounds + 1
+        } else {
+            1
+        };
+        let is_answered = core::mem::take(&mut self.has_answer) || !swim.has_live_peers();
+        self.round_at = now.mono + round;
+        self.asks_left = if self.list.is_empty() { ASKED } else { self.list.len() };
+
+        let has_seeds = !self.list.is_empty() || !swim.seeds().is_empty();
+        let has_waited = swim.uptime(now.mono) >= swim.period().times(PERIODS_TO_BE_FOUND);
+        (self.rounds > ROUNDS && is_answered && (has_seeds || has_waited)).then_some(self.constants)
     }
 
-    /// Whether a candidate with this version belongs to no council yet, and does not have the same list of founders as
-    /// this node.
-    pub(super) fn has_other_founders(&self, version: Version) -> bool {
-        let is_same = version == self.record.state.id && version != Version::ZERO;
-        version.term == Term::ZERO && !is_same
+    /// Handles an intent at a node without a council. Returns whether the sender has another list of founders.
+    pub(super) fn handle_intent<const N: usize>(
+        &mut self,
+        kernel: &Kernel,
+        swim: &Swim<N>,
+        now: Instant,
+        from: Address,
+        intent: &Intent,
+    ) -> bool {
+        let until = now + round(swim).times(ROUNDS);
+        if from == self.remembering.address {
+            self.remembering = Voter::NONE;
+        }
+        if intent.is_answer {
+            self.has_answer = true;
+            if intent.founder != NOBODY && intent.founder < kernel.me().id {
+                self.rounds = self.rounds.min(1);
+            }
+        } else {
+            if intent.founder != NOBODY && self.lowest(now).is_none_or(|it| intent.founder <= it) {
+                self.lowest = (intent.founder, until);
+            }
+            let _ = self.answers.push(from);
+        }
+        let list = self.digest();
+        if let Some((_, consent)) = self.list.iter_mut().find(|(address, _)| *address == from) {
+            *consent = if intent.list == list { until } else { Instant::ZERO };
+        }
+        list != 0 && intent.list != 0 && intent.list != list
     }
+
+    pub(super) fn poll_intent<const N: usize>(
+        &mut self,
+        kernel: &Kernel,
+        swim: &Swim<N>,
+        now: Instant,
+    ) -> Option<(Address, Intent)> {
+        if self.answers.is_empty() && self.asks_left == 0 {
+            return None;
+        }
+        let list = self.digest();
+        if let Some(to) = self.answers.pop() {
+            let founder = self.lowest(now).unwrap_or(NOBODY);
+            return Some((to, Intent { is_answer: true, founder, list }));
+        }
+        let peers = swim.live_count() as usize - 1;
+        let founder = if self.rounds > 0 { kernel.me().id } else { NOBODY };
+        if self.list.is_empty() {
+            self.asks_left = if founder == NOBODY { 0 } else { self.asks_left.min(peers) };
+        }
+        while self.asks_left > 0 && self.is_active(kernel) {
+            self.asks_left -= 1;
+            self.turn = self.turn.wrapping_add(1);
+            let to = match self.list.get(self.asks_left) {
+                Some((address, _)) => swim.member(*address).filter(|it| it.is_live() && !it.own),
+                None => swim.live_peer(self.turn % peers),
+            };
+            if let Some(to) = to {
+                return Some((to.address, Intent { is_answer: false, founder, list }));
+            }
+        }
+        self.asks_left = 0;
+        None
+    }
+
+    fn lowest(&self, now: Instant) -> Option<u64> {
+        (now < self.lowest.1).then_some(self.lowest.0)
+    }
+
+    /// The same for any order of the list.
+    fn digest(&self) -> u64 {
+        self.list.iter().fold(0, |sum: u64, (address, _)| {
+            let [low, high] = address.words();
+            sum.wrapping_add(mix(mix(mix(low) ^ high) ^ u64::from(address.port())))
+        })
+    }
+}
+
+fn round<const N: usize>(swim: &Swim<N>) -> Duration {
+    swim.period().scale(1, 2).min(LONGEST_ROUND)
 }

@@ -1,96 +1,178 @@
-//! The messages between voters. The numbers of the rules are those of `docs/council.md`.
+//! What the kernels of two nodes send each other.
 
-use super::configuration::Voter;
-use super::promise::{RemainingPromise, Report};
-use super::replicated::State;
-use super::term::{Term, Version};
+use serde::{Deserialize, Serialize};
 
-/// A message from one node to another. It names the receiver's node id, because a new node may have the address of a
-/// former voter. A node refuses messages for another node or another cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+use super::constants::PROMISE_MS_MAX;
+use super::record::State;
+use super::term::{CouncilId, NOBODY, Term, Version};
+use crate::time::Duration;
+
+/// A message of rules 1 to 6.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
-    /// The council's cluster id, never 0. An answer repeats the cluster id of the request, because the node that
-    /// answers may belong to no council yet.
-    pub cluster: u64,
-    /// The sender.
-    pub from: Voter,
-    /// The receiver.
-    pub to: Voter,
-    /// The sender's term, with two exceptions. A pre-vote request has the term after the sender's term. An answer that
-    /// grants the pre-vote has the term of the request.
+    /// The sender's council.
+    pub council: CouncilId,
+    /// The sender's node id.
+    #[serde(with = "postcard::fixint::le")]
+    pub from: u64,
+    /// The sender's term.
     pub term: Term,
     /// The content.
     pub body: Body,
 }
 
-/// The content of a message.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[allow(clippy::large_enum_variant, reason = "there is no heap; only one body exists at a time")]
+/// The content of a [`Message`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Body {
-    /// Rule 2: a node asks whether the receiver would vote for it.
+    /// Would the receiver vote for the sender in a later term?
     PreVote {
-        /// The version of the sender's replicated state.
-        id: Version,
+        /// The version on the sender's disk.
+        version: Version,
     },
-    /// The answer to a pre-vote request.
+    /// The answer to a pre-vote.
     PreVoted {
-        /// Whether the sender would vote for the node that asked.
-        granted: bool,
-        /// The version of the sender's replicated state. Before a forced recovery, a node checks that no voter has a
-        /// newer version than its own.
-        id: Version,
+        /// Whether the sender would.
+        is_granted: bool,
+        /// The version on the sender's disk.
+        stored: Version,
     },
-    /// Rule 1: a candidate asks for a vote.
+    /// A candidate asks for a vote.
     Vote {
-        /// The version of the sender's replicated state.
-        id: Version,
-        /// Rule 12: whether the leader has asked the candidate to start this election. If so, a voter may grant its
-        /// vote although it still hears the leader.
-        transfer: bool,
+        /// The version on the sender's disk.
+        version: Version,
+        /// The leader of the term before has asked for this election.
+        is_transfer: bool,
     },
-    /// The answer to a request for a vote.
+    /// The vote is on the sender's disk. A refusal is silent.
     Voted {
-        /// The promises that the voter has made to leaders; `None` if it refuses its vote.
-        report: Option<Report>,
+        /// Who has got the vote.
+        #[serde(with = "postcard::fixint::le")]
+        candidate: u64,
     },
-    /// Rules 5, 8 and 10: a heartbeat of the leader.
+    /// A heartbeat.
     Append(Append),
-    /// Rule 10: the answer to a heartbeat.
+    /// The answer to a heartbeat, or news for the leader.
     Ack(Ack),
 }
 
-/// A heartbeat.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+/// A heartbeat of the leader.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Append {
-    /// Counts the heartbeats of a term, from 1.
-    pub number: u64,
-    /// The version of the leader's replicated state.
-    pub id: Version,
-    /// The last version that the leader knows to be committed.
-    pub committed: Version,
-    /// Rule 8 (a): until this promise ends, a voter that acknowledges the heartbeat helps no other node to lead. Of all
-    /// promises in its term, the leader sends the one that ends last. During a transfer (rule 12), the promise
-    /// lasts only until the leader's client leases end.
-    pub promise: RemainingPromise,
-    /// Rule 8 (b): how long the leases of earlier leaders may still last, according to the voters that elected this
-    /// leader.
-    pub floor: RemainingPromise,
-    /// Rule 12: the leader asks the receiver to start an election now.
-    pub stand: bool,
-    /// The replicated state, if the receiver lacks it.
+    /// The promise that it asks for.
+    pub beat: Beat,
+    /// The sender has committed a version in its term.
+    pub has_committed: bool,
+    /// The sender leads.
+    pub leads: bool,
+    /// Rule 6: the receiver shall start an election.
+    pub elects: bool,
+    /// Rule 8: the receiver may exit if it has this mood; [`Mood::Stays`] = it has to wait.
+    pub dismisses: Mood,
+    /// The newest state, if the receiver may lack it.
     pub state: Option<State>,
 }
 
-/// The answer to a heartbeat. Unless `number` is 0, the voter has recorded the promise of that heartbeat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+/// The promise that a heartbeat asks for. The acknowledgement repeats it, so the leader remembers no heartbeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Beat {
+    /// The number of the leader's last [round](super::Round).
+    pub round: u64,
+    /// When it was sent, in milliseconds since the election, rounded down.
+    pub sent_ms: u64,
+    /// How long the promise lasts from its arrival, in milliseconds.
+    pub span_ms: u32,
+    /// When it ends in true time, in Unix nanoseconds; or [`NO_TRUE_TIME`](super::NO_TRUE_TIME).
+    pub true_ns: i64,
+}
+
+impl Beat {
+    pub(super) const fn span(&self) -> Duration {
+        Duration::from_millis(self.span_ms as u64)
+    }
+}
+
+/// What a node tells the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Ack {
-    /// The number of the heartbeat. 0 = the voter refuses the heartbeat, because the voter is in a higher term.
-    pub number: u64,
-    /// The version of the replicated state that the voter has stored.
-    pub id: Version,
-    /// Whether the voter has recorded the promise in true time, and remembers all its earlier promises. A restarted
-    /// voter has forgotten them, so it answers `false` until they have certainly ended.
-    pub bounded: bool,
-    /// The voter is about to leave, and asks to be replaced.
-    pub resigns: bool,
+    /// The heartbeat whose promise the sender has accepted, if any.
+    pub beat: Option<Beat>,
+    /// The version on the sender's disk.
+    pub stored: Version,
+    /// What the policy needs to know of the sender.
+    pub report: Report,
+}
+
+/// What a node says about itself, for the choice of voters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Report {
+    /// Whether it stays.
+    pub mood: Mood,
+    /// It may vote, and has the clock and the reading of the claim that it needs.
+    pub is_able: bool,
+    /// How much it has to do as the leader.
+    pub standing: Standing,
+    /// It keeps promises in true time, too.
+    pub has_window: bool,
+}
+
+impl Report {
+    pub(super) const NONE: Self =
+        Self { mood: Mood::Stays, is_able: false, standing: Standing::Plain, has_window: false };
+
+    /// Whether the node offers itself as a voter.
+    pub(super) fn is_willing(&self) -> bool {
+        self.is_able && self.mood == Mood::Stays
+    }
+}
+
+/// Whether a node is about to exit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Mood {
+    /// It is not.
+    #[default]
+    Stays,
+    /// It is expected to return with its record.
+    Stops,
+    /// It goes for good.
+    Leaves,
+}
+
+/// How much a node has to do as the leader. Later ones are better.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub enum Standing {
+    /// It has the tag `locks=no`.
+    #[default]
+    Plain,
+    /// It knows locks.
+    Locks,
+    /// It has the tag [`JOB_TAG`](super::JOB_TAG): a job for the leader waits or runs there.
+    Job,
+}
+
+impl Message {
+    /// Whether a node can have sent this. The kernel takes only such messages.
+    #[must_use]
+    pub fn is_valid(&self) -> bool {
+        let is_body_valid = match &self.body {
+            Body::PreVote { version }
+            | Body::PreVoted { stored: version, .. }
+            | Body::Vote { version, .. } => version.is_valid(),
+            Body::Voted { .. } => true,
+            Body::Append(Append { beat, state, .. }) => {
+                beat.span_ms <= PROMISE_MS_MAX
+                    && state.as_ref().is_none_or(|it| it.is_valid() && it.version.term == self.term)
+            }
+            Body::Ack(Ack { beat, stored, .. }) => {
+                beat.is_none_or(|it| it.span_ms <= PROMISE_MS_MAX) && stored.is_valid()
+            }
+        };
+        self.council.is_some() && self.from != NOBODY && self.term.is_valid() && is_body_valid
+    }
+
+    /// Whether the receiver has to answer.
+    pub(super) const fn is_request(&self) -> bool {
+        matches!(self.body, Body::PreVote { .. } | Body::Vote { .. } | Body::Append(_))
+    }
 }

@@ -120,7 +120,6 @@ impl<const N: usize> Swim<N> {
         let own = self.own_row();
         let Member { name, tags, .. } = self.view(Slot::OWN, own);
         let (first_tags, long) = LongDetails::split(name, tags);
-        let long = LongDetails { is_diskless: own.is_diskless, ..long };
         let has_long = own.protocol_high >= LONG_DETAILS_PROTOCOL;
         let details = Details {
             life: self.setup.life,
@@ -153,7 +152,6 @@ impl<const N: usize> Swim<N> {
             return Err(self.refuse(sender, Refusal::Conflict));
         }
         if !is_proven {
-            self.introductions.last_unverified = Some(*sender.address);
             let observed = (sender.source != sender.address).then_some(*sender.source);
             let reply = Reply::Challenge { echo: Some(hello.token), observed };
             self.queue_reply(sender.address, sender.bytes, Some(sender.form()), reply);
@@ -313,13 +311,8 @@ impl<const N: usize> Swim<N> {
         let changed = !has_texts && !is_cut;
         let is_news = !row.flags.has(Flags::DETAILS_KNOWN) || row.id != details.id;
         row.flags.set(Flags::DETAILS_KNOWN);
-        if row.id != details.id && row.id != 0 {
-            // The node that had to answer is gone.
-            row.flags.clear(Flags::MUST_ANSWER);
-        }
         row.life = Some(details.life);
         row.id = details.id;
-        row.is_diskless = long.is_diskless;
         let address = row.address;
         if is_news {
             self.introductions.last_with_new_details = Some(slot);

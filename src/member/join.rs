@@ -155,16 +155,6 @@ impl<const N: usize> Swim<N> {
         sends
     }
 
-    /// Sends a hello to the next two seeds that are not live members, and one to the next failed member.
-    pub(crate) fn contact_next_lost(&mut self, now: Instant) {
-        self.now = now;
-        let first = self.next_lost_seed();
-        let second = self.next_lost_seed().filter(|second| Some(*second) != first);
-        for to in [first, second, self.next_failed_member()].into_iter().flatten() {
-            self.send_first_hello(&to);
-        }
-    }
-
     /// Failed members take turns, from the newest failure to the oldest, and then from the newest again.
     fn next_failed_member(&mut self) -> Option<Address> {
         let slot = self.table.next_failed(self.joining.last_turn)?;

@@ -1,58 +1,27 @@
-//! Which seeds have answered. A founder waits for them: see "Founding" in `docs/council.md`.
+//! How many seeds have answered: see rule 9 of `docs/council.md`.
 
 use super::swim::Swim;
-use crate::address::Address;
-use crate::wire::Token;
 
 impl<const N: usize> Swim<N> {
-    /// Whether this node's application has found all seeds, and enough of them are not [silent](Self::silent_seeds).
+    /// Whether more than half of the seeds are live members, counting this node as one.
     ///
-    /// Half of the operator's list may be silent, because each machine may be on it with two addresses. If this node is
-    /// on the list, it counts as soon as another seed is not silent. Without a list, no remembered member may be
-    /// silent: the application also remembers new members, which could outnumber the old ones.
-    pub(crate) fn knows_enough_seeds(&self) -> bool {
-        let silent = self.silent_seeds().count();
-        let known = self.listed_seeds().filter(|at| !self.is_silent(*at)).count();
-        let own = usize::from(known > 0 && self.joining.lists_own);
-        !self.joining.is_seeking && silent <= known + own
-    }
-
-    /// Whether this node's application still looks for seeds.
-    pub(crate) const fn is_seeking(&self) -> bool {
-        self.joining.is_seeking
-    }
-
-    /// The seeds that have not introduced themselves, and of which no member has told this node. They are from the
-    /// operator's list, or remembered members if that list has no other node.
-    pub(crate) fn silent_seeds(&self) -> impl Iterator<Item = Address> {
-        let has_list = self.listed_seeds().next().is_some();
-        let remembered = (0..self.joining.seeds.len())
-            .filter(move |at| !has_list && self.joining.is_remembered(*at));
-        let seeds = self.listed_seeds().chain(remembered);
-        seeds.filter(|at| self.is_silent(*at)).map(|at| self.joining.seeds[at])
-    }
-
-    /// The [silent seed](Self::silent_seeds) to which this node has sent the token.
-    pub(crate) fn silent_seed_of_token(&self, token: Option<Token>) -> Option<Address> {
-        self.silent_seeds().find(|seed| self.is_token_of(token, seed))
-    }
-
-    /// Whether this address is a seed on the operator's list, and not only a remembered member.
-    pub(crate) fn is_listed_seed(&self, address: &Address) -> bool {
-        self.listed_seeds().any(|at| self.joining.seeds[at] == *address)
-    }
-
-    /// The indexes of the seeds on the operator's list. If the list has an address of this node's family, the other
-    /// family does not count: a name may have addresses of both, and nodes may listen at only one.
-    fn listed_seeds(&self) -> impl Iterator<Item = usize> {
-        let listed = (0..self.joining.seeds.len()).filter(|at| !self.joining.is_remembered(*at));
+    /// The seeds are those on the operator's list, or the remembered members if there is no list. If some have the
+    /// address family of this node, the others do not count: a name may have addresses of both families.
+    pub(crate) fn reaches_most_seeds(&self) -> bool {
+        let joining = &self.joining;
+        let unresolved = usize::from(joining.unresolved.max(joining.is_seeking.into()));
+        let all = 0..joining.seeds.len();
+        let has_list = all.clone().any(|at| !joining.is_remembered(at));
+        let listed = all.filter(|at| joining.is_remembered(*at) != has_list);
         let is_v4 = self.own_row().address.is_v4();
-        let is_of_family = move |at: &usize| self.joining.seeds[*at].is_v4() == is_v4;
-        let has_family = self.joining.lists_own || listed.clone().any(|at| is_of_family(&at));
-        listed.filter(move |at| !has_family || is_of_family(at))
-    }
-
-    fn is_silent(&self, at: usize) -> bool {
-        !self.joining.has_replied(at) && self.find(&self.joining.seeds[at]).is_none()
+        let is_of_family = |at: &usize| joining.seeds[*at].is_v4() == is_v4;
+        let has_family = listed.clone().any(|at| is_of_family(&at));
+        let seeds = listed.filter(|at| !has_family || is_of_family(at));
+        // A seed that has answered without becoming a member advertises another address, as behind a load balancer.
+        let is_live = |at: &usize| match self.find(&joining.seeds[*at]) {
+            Some(slot) => self.row(slot).is_live(),
+            None => joining.has_replied(*at) && self.has_live_peers(),
+        };
+        2 * (1 + seeds.clone().filter(is_live).count()) > 1 + seeds.count() + unresolved
     }
 }

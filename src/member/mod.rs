@@ -26,19 +26,16 @@
 //! - `transmit`: encodes datagrams
 //! - `notify`: events for the application
 
-mod conditions;
 mod heap;
 pub mod incarnation;
 mod introduce;
 mod join;
 mod known_seeds;
 mod list;
-mod marks;
 mod member_keys;
 mod news;
 mod notify;
 mod order;
-mod outsiders;
 mod probe;
 mod queries;
 mod receive;
@@ -65,7 +62,6 @@ mod update;
 pub mod view;
 
 pub use incarnation::{Incarnation, State};
-pub(crate) use marks::Mark;
 pub(crate) use receive::FromMember;
 pub(crate) use sealing::{Receiver, receive};
 pub use swim::Swim;

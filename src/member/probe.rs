@@ -70,7 +70,6 @@ impl<const N: usize> Swim<N> {
     /// Pings the target again, because a datagram may have been lost. Also asks helpers to ping the target. The first
     /// helper is the member from which this node has received the last datagram: it is most likely alive.
     fn start_indirect_probe(&mut self) {
-        self.probing.missed_ack_at = self.now;
         self.probing.probe.stage = Stage::Indirect;
         self.probing.probe.ping_queued = true;
         self.probing.probe.sent = None;

@@ -6,7 +6,6 @@ use super::swim::{Phase, Swim};
 use super::view::{Member, Stats, Status};
 use crate::address::Address;
 use crate::time::{Duration, Instant};
-use crate::wire::{LOCKS_PROTOCOL, LONG_DETAILS_PROTOCOL};
 
 impl<const N: usize> Swim<N> {
     /// See [`Node::seeds`](crate::Node::seeds).
@@ -19,17 +18,6 @@ impl<const N: usize> Swim<N> {
     #[must_use]
     pub fn has_left(&self) -> bool {
         self.phase == Phase::Left
-    }
-
-    /// Whether this node has received a datagram from a member, or a refusal from a seed, since it started. A challenge
-    /// does not count.
-    pub(crate) const fn has_heard_others(&self) -> bool {
-        self.health.last_received.is_some()
-    }
-
-    /// Returns the last node whose introduction is not complete. `None` if there was none since the last call.
-    pub(crate) const fn take_unverified(&mut self) -> Option<Address> {
-        self.introductions.last_unverified.take()
     }
 
     /// Returns the member that has most recently sent new details. `None` if no member has done so since the last call.
@@ -77,37 +65,11 @@ impl<const N: usize> Swim<N> {
         rows.map(|(slot, row)| self.view(slot, row))
     }
 
-    /// The slot of the member at this address, as [`members`](Self::members) counts slots.
-    pub(crate) fn slot_of(&self, address: Address) -> Option<usize> {
-        self.find(&address).map(|slot| slot.index())
-    }
-
     /// See [`Node::member`](crate::Node::member).
     #[must_use]
     pub fn member(&self, address: Address) -> Option<Member<'_>> {
         let slot = self.find(&address)?;
         Some(self.view(slot, self.row(slot)))
-    }
-
-    /// Whether this node knows that the member at this address has left.
-    pub(crate) fn has_member_left(&self, address: Address) -> bool {
-        self.find(&address).is_some_and(|slot| self.row(slot).state == State::Left)
-    }
-
-    /// All members, each with the instant of its last change of state.
-    pub(crate) fn members_with_last_change(
-        &self,
-    ) -> impl Iterator<Item = (Member<'_>, Instant)> + Clone {
-        self.table.rows_from(0).map(|(slot, row)| (self.view(slot, row), row.since))
-    }
-
-    pub(crate) fn member_with_last_change(
-        &self,
-        address: Address,
-    ) -> Option<(Member<'_>, Instant)> {
-        let slot = self.find(&address)?;
-        let row = self.row(slot);
-        Some((self.view(slot, row), row.since))
     }
 
     /// See [`Node::status`](crate::Node::status).
@@ -140,42 +102,49 @@ impl<const N: usize> Swim<N> {
         self.member(address).is_some_and(|it| it.refuses_locks())
     }
 
-    /// Whether a member is known to speak only protocols without long names and tags.
-    pub(crate) fn reads_short_details(&self, address: Address) -> bool {
-        self.is_known_to_lack(address, LONG_DETAILS_PROTOCOL)
+    pub(crate) fn own_member(&self) -> Member<'_> {
+        self.view(Slot::OWN, self.own_row())
     }
 
-    /// Whether a member speaks only the protocol of the first release.
-    pub(crate) fn runs_first_release(&self, address: Address) -> bool {
-        self.is_known_to_lack(address, LOCKS_PROTOCOL)
+    /// The other live member with this place in the order of probes, which is random.
+    pub(crate) fn live_peer(&self, at: usize) -> Option<Member<'_>> {
+        self.table.row_in_probe_order(at).map(|slot| self.view(slot, self.row(slot)))
     }
 
-    /// Whether the member with this address and node id is known to speak a later protocol than that of the first
-    /// release.
-    pub(crate) fn runs_later_release(&self, address: Address, id: u64) -> bool {
-        let row = self.find(&address).map(|slot| self.row(slot));
-        row.is_some_and(|row| row.id == id && row.protocol_high >= LOCKS_PROTOCOL)
+    /// All other live members.
+    pub(crate) fn live_peers(&self) -> impl Iterator<Item = Member<'_>> {
+        (0..self.table.order.len()).filter_map(|at| self.live_peer(at))
     }
 
-    /// Whether a live member may speak only the protocol of the first release.
-    pub(crate) fn has_first_release_member(&self) -> bool {
-        self.table.protocol() < LOCKS_PROTOCOL
+    /// When the state of a member has last changed.
+    pub(crate) fn last_change(&self, address: Address) -> Option<Instant> {
+        self.row_at(address).map(|row| row.since)
+    }
+
+    /// Whether the last datagram of a member has said that it stops or leaves.
+    pub(crate) fn is_going(&self, address: Address) -> bool {
+        self.row_at(address).is_some_and(|row| row.condition.is_going())
+    }
+
+    /// Whether a member is known not to speak this protocol.
+    pub(crate) fn lacks(&self, address: Address, protocol: u8) -> bool {
+        self.row_at(address).is_some_and(|row| {
+            row.protocol_high != 0 && !(row.protocol_low..=row.protocol_high).contains(&protocol)
+        })
+    }
+
+    /// Whether the details of a member are from this very run of this node.
+    pub(crate) fn has_own_life(&self, address: Address) -> bool {
+        self.row_at(address).is_some_and(|row| row.life == Some(self.setup.life))
+    }
+
+    fn row_at(&self, address: Address) -> Option<&Row> {
+        self.find(&address).map(|slot| self.row(slot))
     }
 
     /// How many members are live, this node included.
     pub(crate) fn live_count(&self) -> u32 {
         self.table.live_count()
-    }
-
-    /// When a ping of this node has last got no answer in time.
-    pub(crate) const fn missed_ack_at(&self) -> Instant {
-        self.probing.missed_ack_at
-    }
-
-    /// Whether the highest protocol of a member is known, and lower than `protocol`.
-    fn is_known_to_lack(&self, address: Address, protocol: u8) -> bool {
-        let highest = self.find(&address).map_or(0, |slot| self.row(slot).protocol_high);
-        (1..protocol).contains(&highest)
     }
 
     /// See [`Node::stats`](crate::Node::stats).

@@ -88,6 +88,20 @@ impl<const N: usize> Swim<N> {
         accepted
     }
 
+    /// Whether this key notice is from a node of this cluster. If so, it is counted and reported.
+    pub(crate) fn accept_key_notice(&mut self, now: Instant, from: Address, bytes: &[u8]) -> bool {
+        let is_own = self.is_running()
+            && self.check_source(&from).is_ok()
+            && self.envelope.has_checksum(bytes);
+        if is_own {
+            self.count_reject(Reject::Unproven);
+            if self.envelope.sealing().is_none() {
+                self.notices.report_rarely(now, Event::NoKey { from });
+            }
+        }
+        is_own
+    }
+
     pub(super) fn check_source(&self, from: &Address) -> Result<(), Reject> {
         if !from.is_usable() {
             return Err(Reject::Source);
@@ -117,12 +131,6 @@ impl<const N: usize> Swim<N> {
         let known = self.find(address);
         let is_accepted = received.seal.is_some() || self.accepts_plain(from, known);
         if !is_accepted {
-            // Few datagrams have an announcement, but a ping shows that its sender expects a member at this address. A
-            // challenge is the answer of the first release to a key probe.
-            let is_sign = datagram.has(kind::PING) || datagram.has(kind::CHALLENGE);
-            if datagram.has(kind::BEACON) || is_sign && !self.is_live(address) {
-                self.note_plain_council(from);
-            }
             self.answer_ignored_datagram(known.filter(|_| datagram.has(kind::HELLO)));
             return Err(Reject::Version);
         }
@@ -169,9 +177,7 @@ impl<const N: usize> Swim<N> {
                     self.row(*slot).state == State::Failed && self.is_from(*slot, &sender)
                 };
                 match known.filter(is_failed) {
-                    Some(slot) if datagram.is_between_voters() => {
-                        self.record_session(slot, &sender)
-                    }
+                    Some(slot) if datagram.is_for_council() => self.record_session(slot, &sender),
                     _ => return result.map(|()| None),
                 }
             }
@@ -243,7 +249,6 @@ impl<const N: usize> Swim<N> {
                     }
                     if returns_own_token {
                         self.answer_challenge(sender.address, challenge, sender.form());
-                        self.introductions.last_unverified = Some(*sender.address);
                         self.retry_join_soon(seed);
                     }
                 }
@@ -276,8 +281,6 @@ impl<const N: usize> Swim<N> {
                 self.queue_reply(sender.address, u16::MAX, Some(Form::Plain), hello);
             }
         } else if !is_reply && (!datagram.header.leaving || has_failed) {
-            // The row of the sender will have the advertised address.
-            self.introductions.last_unverified = Some(*sender.address);
             // A reply is not answered with a challenge. Otherwise, two nodes that do not know each other would
             // challenge each other for ever.
             //
@@ -296,7 +299,7 @@ impl<const N: usize> Swim<N> {
         self.table.pin(Some(slot));
         self.record_session(slot, sender);
         self.receive_header(slot, header);
-        self.receive_condition(slot, datagram.condition);
+        self.row_mut(slot).condition = datagram.condition;
         if !datagram.is_request() {
             self.row_mut(slot).session.unanswered_since = None;
         }
@@ -328,7 +331,6 @@ impl<const N: usize> Swim<N> {
                 self.queue_datagram(slot, Flags::SEND_ACK);
             }
             Section::Ack(number) => {
-                self.probing.last_answers.0 = *number;
                 self.receive_ack(from, *number);
                 self.relays.receive_ack(from, *number);
             }
@@ -338,7 +340,6 @@ impl<const N: usize> Swim<N> {
                 }
             }
             Section::Nack(number) => {
-                self.probing.last_answers.1 = *number;
                 self.receive_nack(from, *number);
             }
             Section::Rumours(rumours) => {
@@ -347,11 +348,10 @@ impl<const N: usize> Swim<N> {
                 }
             }
             Section::Details(details) => {
-                self.row_mut(slot).flags.set(Flags::ANSWERED);
                 self.store_details(slot, header, details);
             }
-            // `receive_hello` has handled the hello. The council handles its own sections.
-            Section::Hello(_) | Section::Council(_) => {}
+            // `receive_hello` has handled the hello.
+            Section::Hello(_) => {}
             Section::Challenge(challenge) => {
                 // A member that sends a challenge has ignored this node's datagrams, and with them the rumour that it
                 // is suspect. So its time to refute starts again. Only the first challenge has this effect, because
@@ -380,10 +380,7 @@ impl<const N: usize> Swim<N> {
             }
             Section::Refused(refused) => self.receive_refusal(from, refused),
             // Other parts of the core handle these sections.
-            Section::Unknown(
-                kind::CONSTANTS..=kind::LOCK_OVERVIEW | kind::MESSAGE_CONNECT..=kind::MESSAGE_ACK,
-                _,
-            ) => {}
+            Section::Unknown(kind, _) if kind::is_assigned(*kind) => {}
             Section::Unknown(..) => {
                 self.stats.unknown_sections = self.stats.unknown_sections.wrapping_add(1);
             }

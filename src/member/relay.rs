@@ -5,12 +5,6 @@ use crate::address::Address;
 use crate::wire::{PingReq, Token};
 
 impl<const N: usize> Swim<N> {
-    /// The numbers in the last ack and the last nack since the previous call, or zeros. Other parts of a node may send
-    /// requests for pings of their own.
-    pub(crate) const fn take_last_answers(&mut self) -> (Token, Token) {
-        core::mem::replace(&mut self.probing.last_answers, (Token([0; 4]), Token([0; 4])))
-    }
-
     pub(super) fn receive_ping_request(&mut self, requester: &Address, request: &PingReq) {
         if request.target == self.own_row().address || request.target == *requester {
             return;

@@ -14,6 +14,7 @@ use crate::limits::NAME_BYTES;
 use crate::names::has_room_for_own_texts;
 use crate::reject::Reject;
 use crate::time::{Duration, Instant};
+use crate::wire::Condition;
 
 /// A joining node reports `Event::NoAnswer` after this time without an answer.
 const NO_ANSWER_AFTER: Duration = Duration::from_secs(10);
@@ -29,7 +30,6 @@ impl<const N: usize> Swim<N> {
             return Err(JoinError::Leaving);
         }
         if seed == self.own_row().address {
-            self.joining.lists_own = true;
             return Ok(());
         }
         self.joining.add_seed(seed)?;
@@ -53,10 +53,10 @@ impl<const N: usize> Swim<N> {
     pub(crate) fn describe_seeds(
         &mut self,
         is_remembered: &dyn Fn(&Address) -> bool,
-        lists_own: bool,
+        unresolved: u8,
     ) {
         self.joining.mark_remembered(is_remembered);
-        self.joining.lists_own = lists_own;
+        self.joining.unresolved = unresolved;
     }
 
     /// See [`Node::set_seeking`](crate::Node::set_seeking).
@@ -137,41 +137,14 @@ impl<const N: usize> Swim<N> {
         }
     }
 
-    /// Whether a member has answered [`request_details`](Self::request_details) since the last call of
-    /// [`forget_answers`](Self::forget_answers). If so, datagrams have passed in both directions.
-    pub(crate) fn has_answered(&self, address: Address) -> bool {
-        self.find(&address).is_some_and(|slot| self.row(slot).flags.has(Flags::ANSWERED))
-    }
-
-    /// Notes that other members cannot answer in place of this one. The note stays until the member gets another id.
-    pub(crate) fn require_answer(&mut self, address: Address) {
-        if let Some(slot) = self.find(&address) {
-            self.row_mut(slot).flags.set(Flags::MUST_ANSWER);
-        }
-    }
-
-    pub(crate) fn waive_answer(&mut self, address: Address) {
-        if let Some(slot) = self.find(&address) {
-            self.row_mut(slot).flags.clear(Flags::MUST_ANSWER);
-        }
-    }
-
-    pub(crate) fn must_answer(&self, address: Address) -> bool {
-        self.find(&address).is_some_and(|slot| self.row(slot).flags.has(Flags::MUST_ANSWER))
-    }
-
-    /// Also forgets the answers of failed members, because gossip may show these as alive again.
-    pub(crate) fn forget_answers(&mut self) {
-        let mut first = 0;
-        while let Some(slot) = { self.table.rows_from(first).next().map(|(slot, _)| slot) } {
-            self.row_mut(slot).flags.clear(Flags::ANSWERED);
-            first = slot.index() + 1;
-        }
-    }
-
     /// See [`Node::advertise_always`](crate::Node::advertise_always).
     pub(crate) const fn advertise_always(&mut self) {
         self.introductions.sends_advertised = true;
+    }
+
+    /// Sets what each datagram says about the end of this node.
+    pub(crate) fn set_condition(&mut self, condition: Condition) {
+        self.row_mut(Slot::OWN).condition = condition;
     }
 
     pub(crate) fn set_id(&mut self, now: Instant, id: u64) {

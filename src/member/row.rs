@@ -78,13 +78,6 @@ impl Flags {
     pub(crate) const CHALLENGES: Self = Self(1024);
     /// This node has asked the member for missing details in the period `budget_period`.
     pub(crate) const ASKED: Self = Self(2048);
-    /// The member has answered a request for its details since `Swim::forget_answers`.
-    pub(crate) const ANSWERED: Self = Self(4096);
-    /// See `Swim::require_answer`.
-    pub(crate) const MUST_ANSWER: Self = Self(8192);
-    /// See `Mark`.
-    pub(crate) const SEEKER: Self = Self(16384);
-    pub(crate) const INQUIRER: Self = Self(32768);
     /// The member has sent an outdated rumour. This node has to send the newer one to the member.
     pub(crate) const CORRECTION: Self = Self(Self::SEND_ITS_STATE.0 | Self::SEND_NEWS.0);
 
@@ -158,8 +151,6 @@ pub(crate) struct Row {
     pub(crate) flags: Flags,
     /// What the last datagram of the member has said.
     pub(crate) condition: Condition,
-    /// The details of the member say that it stores nothing.
-    pub(crate) is_diskless: bool,
     pub(crate) incarnation: Incarnation,
     /// The last change of state. For a suspect, the start of its time to refute.
     pub(crate) since: Instant,
@@ -225,7 +216,6 @@ impl Row {
         state: State::Alive,
         flags: Flags(0),
         condition: Condition::NONE,
-        is_diskless: false,
         incarnation: Incarnation::ZERO,
         since: Instant::ZERO,
         deadline: Instant::ZERO,

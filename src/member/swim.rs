@@ -149,7 +149,7 @@ impl<const N: usize> Swim<N> {
         self.stats = Stats::ZERO;
     }
 
-    pub(super) fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         matches!(self.phase, Phase::Member | Phase::Leaving)
     }
 
@@ -190,14 +190,6 @@ impl<const N: usize> Swim<N> {
     /// for none.
     pub(crate) fn has_joined(&self) -> bool {
         self.has_live_peers() || self.joining.seeds.is_empty() && !self.joining.is_seeking
-    }
-
-    /// Whether this node has seeds, all of them have left or are forgotten, and its application looks for no others.
-    pub(crate) fn have_seeds_left(&self) -> bool {
-        let seeds = &self.joining.seeds;
-        !seeds.is_empty()
-            && !self.joining.is_seeking
-            && seeds.iter().all(|it| self.has_member_left(*it))
     }
 
     /// Whether the member table is too small for the cluster.

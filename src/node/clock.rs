@@ -14,12 +14,6 @@ const ROUNDING_US: u64 = 1;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     pub(super) reading: Reading,
-    /// When this node started, or when it last noticed a long pause or a disruption.
-    pub(super) awake_since: Instant,
-    /// When that pause began; the start of the node if there was none.
-    pub(super) paused_at: Instant,
-    /// When this node last learned of a disruption; zero if there was none.
-    pub(super) disrupted_at: Instant,
     /// Unix time in milliseconds at `unix_at`. Until the driver passes a Unix time, this is the epoch of this node.
     unix_ms: u64,
     unix_at: Instant,
@@ -29,30 +23,22 @@ impl Clock {
     pub(super) const EMPTY: Self = Self::new(Instant::ZERO, 0);
 
     pub(super) const fn new(now: Instant, epoch_ms: u64) -> Self {
-        Self {
-            reading: Reading::NONE,
-            awake_since: now,
-            paused_at: now,
-            disrupted_at: Instant::ZERO,
-            unix_ms: epoch_ms,
-            unix_at: now,
-        }
+        Self { reading: Reading::NONE, unix_ms: epoch_ms, unix_at: now }
     }
 
     pub(super) const fn set_unix_ms(&mut self, now: Instant, unix_ms: u64) {
         (self.unix_ms, self.unix_at) = (unix_ms, now);
     }
 
-    /// The present time in Unix milliseconds; 0 if it is not known. In that case, the field `unix_ms` is not a time,
-    /// but may count the node's starts: see [`EPOCH_OF_A_CLOCK`].
-    pub(super) fn unix_ms(&self, now: Instant) -> u64 {
+    /// Unix time in seconds; 0 without a clock. A window of true time only corrects the wall clock, because it may be
+    /// minutes wide.
+    pub(super) fn unix_secs(&self, now: &Now) -> u64 {
+        let passed = now.mono.since(self.unix_at).as_millis();
+        // A lower value is no time, but may count the node's starts.
         let has_clock = self.unix_ms >= EPOCH_OF_A_CLOCK;
-        if has_clock { self.unix_ms.saturating_add(now.since(self.unix_at).as_millis()) } else { 0 }
-    }
-
-    /// The present Unix time in seconds.
-    pub(super) fn unix_secs(&self, now: Instant) -> u64 {
-        self.unix_ms(now) / 1_000
+        let rough = if has_clock { self.unix_ms.saturating_add(passed) / 1_000 } else { 0 };
+        let secs = |ns: i64| ns.max(0) as u64 / 1_000_000_000;
+        now.window.map_or(rough, |it| rough.clamp(secs(it.earliest_ns()), secs(it.latest_ns())))
     }
 }
 

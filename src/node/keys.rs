@@ -11,7 +11,7 @@ impl<const N: usize> Node<N> {
     ///
     /// `session` has to be random, from the operating system or a hardware generator. Only the first call uses it.
     pub fn set_keys(&mut self, keyring: Keyring, sealing: Sealing, session: [u8; SESSION_BYTES]) {
-        self.protocols.swim.set_keys(keyring, sealing, session);
+        self.swim.set_keys(keyring, sealing, session);
     }
 
     /// Starts a new session. `session` has to be random, as for [`set_keys`](Self::set_keys).
@@ -23,38 +23,24 @@ impl<const N: usize> Node<N> {
     /// After a restore, the other members ignore this node until it has a new session, so it soon knows no other live
     /// member. A driver that cannot notice a restore has to call this regularly while the node is alone.
     pub fn renew_session(&mut self, session: [u8; SESSION_BYTES]) {
-        self.protocols.swim.renew_session(session);
+        self.swim.renew_session(session);
     }
 
     /// The keys of this node, and which datagrams it accepts; `None` if it has no key.
     #[must_use]
     pub fn keyring(&self) -> Option<(&Keyring, Sealing)> {
-        self.protocols.swim.keyring()
-    }
-
-    /// Whether this node has ignored a plain (not sealed) council announcement or probe within the last minute, or five
-    /// periods if that is longer. While the result is `true`, this node founds no council.
-    #[must_use]
-    pub fn has_plain_council(&self) -> bool {
-        self.plain_council_source().is_some()
-    }
-
-    /// The source address of the last plain council announcement; `None` while
-    /// [`has_plain_council`](Self::has_plain_council) returns `false`. Anybody can forge such an announcement.
-    #[must_use]
-    pub fn plain_council_source(&self) -> Option<Address> {
-        self.protocols.swim.plain_council_source(self.now).copied()
+        self.swim.keyring()
     }
 
     /// Takes the address of the last member that seems to refuse the key in use. This node seals to that member with
     /// another key, which both have. One of the two may have missed a change of the keys.
     pub fn poll_member_with_other_key(&mut self) -> Option<Address> {
-        self.protocols.swim.poll_member_with_other_key()
+        self.swim.poll_member_with_other_key()
     }
 
     /// Whether this node has received sealed datagrams from the member at this address since that member started.
     #[must_use]
     pub fn has_sealed(&self, address: Address) -> bool {
-        self.protocols.swim.has_sealed(address)
+        self.swim.has_sealed(address)
     }
 }

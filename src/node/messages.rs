@@ -28,26 +28,23 @@ impl<const N: usize> Node<N> {
         &mut self,
         messages: &mut Messages<P, M, C>,
     ) {
-        let own = self.protocols.own_address();
+        let own = self.kernel().me().address;
         if messages.own() != own {
-            let entropy = [(); 2].map(|()| u64::from(self.protocols.draw_random()));
-            messages.init(own, entropy[0] << 32 | entropy[1]);
+            messages.init(own, self.swim.draw_id());
         }
     }
 
     /// The fencing token of this node, if it has a valid claim to lead.
     fn leadership(&self, now: Instant) -> Option<u64> {
-        let council = &self.protocols.council;
-        let is_leader = council.claim(&self.protocols.clocks(now)).is_ok();
-        is_leader.then(|| council.record().term.token())
+        self.kernel().lease(&self.clocks(now)).ok().map(|_| self.record().term.token())
     }
 
     fn leader_address(&self, now: Instant) -> Option<Address> {
-        self.announcements.known_leader(&self.protocols, now).map(|(address, _)| address)
+        self.known_leader(now).map(|it| it.address)
     }
 
     fn is_absent(&self, address: Address) -> bool {
-        !self.protocols.swim.member(address).is_some_and(|member| member.is_live())
+        !self.swim.member(address).is_some_and(|member| member.is_live())
     }
 }
 
@@ -104,7 +101,7 @@ impl<const N: usize, const P: usize, const M: usize, const C: usize> Part<N>
                 self.handle_absence(now, to, lacks_messages);
                 continue;
             }
-            if !node.protocols.swim.start_datagram(&to, out) {
+            if !node.swim.start_datagram(&to, out) {
                 return false;
             }
             self.write_section(now, &mut out.builder);

@@ -72,7 +72,7 @@ impl<const N: usize, A: Part<N>, B: Part<N>> Part<N> for (A, B) {
 
 impl<const N: usize, P: Part<N>> Receiver<N> for WithParts<'_, N, P> {
     fn swim(&mut self) -> &mut Swim<N> {
-        &mut self.node.protocols.swim
+        &mut self.node.swim
     }
 
     fn handle_received(
@@ -122,9 +122,9 @@ impl<const N: usize, P: Part<N>> WithParts<'_, N, P> {
         if let Some(transmit) = self.node.poll_transmit(now, buffer) {
             return Some(transmit);
         }
-        let mut out = self.node.protocols.swim.start_transmit(buffer);
+        let mut out = self.node.swim.start_transmit(buffer);
         let has_next = self.parts.encode_next(self.node, now, &mut out);
-        has_next.then(|| self.node.protocols.swim.close(out))
+        has_next.then(|| self.node.swim.close(out))
     }
 
     /// See [`Node::poll_timeout`].
@@ -143,8 +143,8 @@ impl<const N: usize, P: Part<N>> WithParts<'_, N, P> {
 
     /// See [`Node::handle_disruption`]. This node loses its locks, and forgets the messages that it has received.
     /// `entropy` has to be random. Otherwise, other nodes could not tell two copies of the same machine apart.
-    pub fn handle_disruption(&mut self, now: Instant, fresh_id: Option<u64>, entropy: u64) {
-        self.node.handle_disruption(now, fresh_id);
+    pub fn handle_disruption(&mut self, now: Instant, entropy: u64) {
+        self.node.handle_disruption(now);
         self.parts.handle_disruption(now, entropy);
     }
 }

@@ -7,10 +7,9 @@ use heapless::String;
 
 use super::codec::{Builder, Flaw, Reader};
 use super::header::{self, ClusterCrc, Condition, Header};
-use super::key_notice;
 use super::kind::{
-    APPEND, APPEND_ACK, ASK, CHALLENGE, CONSTANTS, COUNCIL, HELLO, INQUIRY, LOCK_REQUEST,
-    MESSAGE_ACK, MESSAGE_CONNECT, PING, PRE_VOTE, REFUSED, VOTE, bit_of,
+    CHALLENGE, COUNCIL_NOTE, COUNCIL_REQUEST, HELLO, LOCK_REQUEST, MESSAGE_CONNECT, PING, REFUSED,
+    bit_of,
 };
 use super::section::{PartSection, Section, Sections};
 use crate::address::Address;
@@ -22,13 +21,8 @@ use crate::seal::{OVERHEAD_BYTES, Seal, Sealer, Sealing, VERSION_SEALED};
 const OTHER_PARTS: u32 = 32;
 
 /// The section types that ask for an answer, and are no answer themselves, as bits.
-const REQUESTS: u64 = bit_of(PING)
-    | bit_of(PRE_VOTE)
-    | bit_of(VOTE)
-    | bit_of(APPEND)
-    | bit_of(ASK)
-    | bit_of(LOCK_REQUEST)
-    | bit_of(MESSAGE_CONNECT);
+const REQUESTS: u64 =
+    bit_of(PING) | bit_of(COUNCIL_REQUEST) | bit_of(LOCK_REQUEST) | bit_of(MESSAGE_CONNECT);
 
 /// The cluster name and the keys of a node, which protect its datagrams.
 #[derive(Debug)]
@@ -125,10 +119,6 @@ impl Envelope {
         header::has_checksum(self.crc, bytes)
     }
 
-    pub(crate) fn is_key_probe(&self, bytes: &[u8]) -> bool {
-        key_notice::is_probe(self.crc, bytes)
-    }
-
     /// Creates an empty datagram in this buffer, with room for its seal.
     pub(crate) fn start<'a>(&self, buffer: &'a mut [u8; MTU_BYTES]) -> Outgoing<'a> {
         let seal_bytes = if self.sealer().is_some() { OVERHEAD_BYTES } else { 0 };
@@ -183,7 +173,7 @@ pub(crate) enum Form {
     Sealed {
         key_offset: u8,
     },
-    /// Plain, even if the node requires sealing. Only key notices, key probes and source probes have this form.
+    /// Plain, even if the node requires sealing. Only key notices have this form.
     NeverSealed,
 }
 
@@ -231,9 +221,9 @@ impl<'a> Outgoing<'a> {
         self.builder.has_any(bit_of(HELLO) | bit_of(CHALLENGE) | bit_of(REFUSED))
     }
 
-    /// Whether the receiver has to answer. The nodes of an inquiry ask and answer with the same section.
+    /// Whether the receiver has to answer.
     pub(crate) fn expects_answer(&self) -> bool {
-        self.builder.has_any(REQUESTS | bit_of(INQUIRY))
+        self.builder.has_any(REQUESTS)
     }
 
     /// Starts the datagram anew: removes all content, and writes this header.
@@ -300,11 +290,9 @@ impl<'a> Datagram<'a> {
         self.kinds & REQUESTS != 0
     }
 
-    /// Whether a section is about votes or heartbeats, and all others belong to the council, too.
-    pub(crate) const fn is_between_voters(&self) -> bool {
-        let messages = bit_of(APPEND_ACK + 1) - bit_of(PRE_VOTE);
-        let council = bit_of(*COUNCIL.end() + 1) - bit_of(*COUNCIL.start());
-        self.kinds & messages != 0 && self.kinds & !council == 0
+    /// Whether the datagram has sections of the council, and no others.
+    pub(crate) const fn is_for_council(&self) -> bool {
+        self.kinds != 0 && self.kinds & !(bit_of(COUNCIL_REQUEST) | bit_of(COUNCIL_NOTE)) == 0
     }
 
     pub(crate) const fn has_sections_for_other_parts(&self) -> bool {
@@ -316,10 +304,9 @@ impl<'a> Datagram<'a> {
         self.sections
     }
 
-    /// Returns the section of this type. `None` if there is none, or if the type is neither [`CONSTANTS`] nor one
-    /// of locks or messages.
+    /// The section of this type, still encoded.
     pub fn part_section(&self, kind: u8) -> Option<PartSection<'a>> {
-        self.sections.of_part(CONSTANTS..=MESSAGE_ACK).find(|section| section.kind() == kind)
+        self.sections.of_part(kind..=kind).next()
     }
 }
 

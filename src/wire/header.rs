@@ -38,46 +38,26 @@ mod flag {
     pub(super) const WANTS_DETAILS: u8 = 8;
     pub(super) const LEAVING: u8 = 16;
     pub(super) const SHUTTING_DOWN: u8 = 32;
-    pub(super) const UNREADY: u8 = 64;
     pub(super) const KEEPS_RECORD: u8 = 128;
 }
 
-/// The flags of a header that concern the council.
+/// The flags of a header that say whether the sender is about to exit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Condition(u8);
 
 impl Condition {
     pub(crate) const NONE: Self = Self(0);
+    pub(crate) const STOPS: Self = Self(flag::SHUTTING_DOWN | flag::KEEPS_RECORD);
+    pub(crate) const LEAVES: Self = Self(flag::SHUTTING_DOWN);
 
-    pub(crate) const fn new(is_shutting_down: bool, is_unready: bool, keeps_record: bool) -> Self {
-        let shutting_down = if is_shutting_down { flag::SHUTTING_DOWN } else { 0 };
-        let unready = if is_unready { flag::UNREADY } else { 0 };
-        Self(shutting_down | unready | if keeps_record { flag::KEEPS_RECORD } else { 0 })
+    /// Whether the sender stops or leaves.
+    pub(crate) const fn is_going(self) -> bool {
+        self.0 & flag::SHUTTING_DOWN != 0
     }
 
     /// The condition in the flags byte of a header.
     pub(crate) const fn in_flags(flags: u8) -> Self {
-        Self(flags & (flag::SHUTTING_DOWN | flag::UNREADY | flag::KEEPS_RECORD))
-    }
-
-    /// Whether the sender is shutting down, and is expected to return with its record.
-    pub(crate) const fn is_stopping(self) -> bool {
-        self.0 & flag::SHUTTING_DOWN != 0 && self.keeps_record()
-    }
-
-    /// Whether the sender is shutting down, and is not expected to return with its record.
-    pub(crate) const fn is_leaving(self) -> bool {
-        self.0 & flag::SHUTTING_DOWN != 0 && !self.keeps_record()
-    }
-
-    /// Whether a voter that stops cannot count on the sender now, for example because the sender's disk is writing.
-    pub(crate) const fn is_unready(self) -> bool {
-        self.0 & flag::UNREADY != 0
-    }
-
-    /// Whether the sender is expected to return with its record after a shutdown.
-    pub(crate) const fn keeps_record(self) -> bool {
-        self.0 & flag::KEEPS_RECORD != 0
+        Self(flags & (flag::SHUTTING_DOWN | flag::KEEPS_RECORD))
     }
 }
 

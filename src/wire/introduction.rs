@@ -14,10 +14,7 @@ use crate::names::{are_tags_in_parts, first_tags, is_name};
 use crate::words::line;
 
 /// The newest protocol that this library understands. Each protocol adds sections or fields to the previous one.
-pub const PROTOCOL: u8 = 3;
-
-/// The first protocol with the sections of locks and of messages.
-pub const LOCKS_PROTOCOL: u8 = 2;
+pub const PROTOCOL: u8 = 4;
 
 /// The first protocol with [`LongDetails`].
 pub const LONG_DETAILS_PROTOCOL: u8 = 3;

@@ -27,41 +27,7 @@ pub const PAGE: u8 = 10;
 pub const BUCKETS: u8 = 11;
 /// The answer to a refused [`HELLO`].
 pub const REFUSED: u8 = 12;
-/// Council: a candidate asks whether the receiver would vote for it.
-pub const PRE_VOTE: u8 = 32;
-/// Council: the answer to [`PRE_VOTE`].
-pub const PRE_VOTED: u8 = 33;
-/// Council: a candidate's request for a vote.
-pub const VOTE: u8 = 34;
-/// Council: the answer to [`VOTE`].
-pub const VOTED: u8 = 35;
-/// Council: the heartbeat of the leader, which may contain the replicated state.
-pub const APPEND: u8 = 36;
-/// Council: the answer to [`APPEND`].
-pub const APPEND_ACK: u8 = 37;
-/// The council announcement, which gossip spreads.
-pub const BEACON: u8 = 38;
-/// Council: a member's request to the leader.
-pub const ASK: u8 = 39;
-/// Council: the answer to [`ASK`].
-pub const ANSWER: u8 = 40;
-/// Council: sent with an [`ASK`] or an [`ANSWER`]. Contains the version from which a change of the constants starts. If
-/// that version is outdated, the leader changes nothing.
-pub const CHANGE_FROM: u8 = 41;
-/// Council: the sender takes part in an inquiry, because a node was elected after an absence.
-pub const INQUIRY: u8 = 42;
-/// Council: the founding claim says that the council of the receiver has ended.
-pub const ENDED: u8 = 43;
-/// A node asks whether the founding claim names its council, or a member answers.
-pub const CLAIM_CHECK: u8 = 44;
-/// Council: sent after a [`PRE_VOTED`], an [`APPEND`] or an [`APPEND_ACK`]. Contains the shortest lease and the least
-/// term that the sender needs.
-pub const VOTER_LIMITS: u8 = 45;
-/// Council: sent after an [`APPEND`] with a replicated state, or after an [`INQUIRY`]. Names the last council that has
-/// given the founding claim back.
-pub const PREDECESSOR: u8 = 46;
-/// Council: sent after a [`BEACON`]. Contains the newest constants of that council that the sender knows.
-pub const CONSTANTS: u8 = 47;
+// The types 32 to 47 were those of an earlier council, which agents of version 0.1 still send.
 
 /// Locks: requests of a node to the leader.
 pub const LOCK_REQUEST: u8 = 48;
@@ -87,10 +53,15 @@ pub const MESSAGE_CHUNK: u8 = 58;
 /// Messages: says which chunks have arrived, or refuses a request.
 pub const MESSAGE_ACK: u8 = 59;
 
+/// Council: a [section](crate::council::Section) that the receiver has to answer.
+pub const COUNCIL_REQUEST: u8 = 60;
+/// Council: any other section.
+pub const COUNCIL_NOTE: u8 = 61;
+
 /// The section types of membership.
 pub const MEMBERSHIP: RangeInclusive<u8> = PING..=REFUSED;
 /// The section types of the council.
-pub const COUNCIL: RangeInclusive<u8> = PRE_VOTE..=CONSTANTS;
+pub const COUNCIL: RangeInclusive<u8> = COUNCIL_REQUEST..=COUNCIL_NOTE;
 /// The section types of locks.
 pub const LOCKS: RangeInclusive<u8> = LOCK_REQUEST..=LOCK_OVERVIEW;
 /// The section types of messages.

@@ -18,12 +18,9 @@ mod read;
 pub mod reconcile;
 pub mod rumour;
 mod section;
-pub mod source_probe;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use crate::council::codec as council;
-pub use crate::council::codec::requests as leader;
 pub use codec::{Builder, Flaw, Token};
 pub use crc_32c::crc_32c;
 pub use envelope::{Datagram, Malformed, Transmit};
@@ -31,8 +28,7 @@ pub(crate) use envelope::{Envelope, Form, Outgoing, Received, is_sealed};
 pub(crate) use header::Condition;
 pub use header::{Header, VERSION};
 pub use introduction::{
-    Challenge, Details, Hello, LOCKS_PROTOCOL, LONG_DETAILS_PROTOCOL, LongDetails, PROTOCOL,
-    Refusal, Refused,
+    Challenge, Details, Hello, LONG_DETAILS_PROTOCOL, LongDetails, PROTOCOL, Refusal, Refused,
 };
 pub use probe::PingReq;
 pub use read::{open, read};

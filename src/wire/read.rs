@@ -2,8 +2,6 @@
 
 use super::envelope::{Datagram, Malformed, check};
 use super::header::ClusterCrc;
-use super::section::Section;
-use crate::council::codec::failure;
 use crate::reject::Reject;
 
 /// Checks and decodes a datagram of the cluster with this name. The datagram must not be sealed (encrypted).
@@ -21,15 +19,5 @@ pub fn open<'a>(cluster: &str, bytes: &'a [u8]) -> Result<Datagram<'a>, Reject> 
 /// # Errors
 /// [`Malformed`], with the position and the reason.
 pub fn read(bytes: &[u8]) -> Result<Datagram<'_>, Malformed> {
-    let datagram = Datagram::read(bytes)?;
-    let mut sections = datagram.sections();
-    while let Some(section) = sections.next() {
-        if let Section::Council(message) = section
-            && let Some((left, flaw)) = failure(&message)
-        {
-            let offset = bytes.len() - sections.len_left() - left;
-            return Err(Malformed { offset, section: Some(message.kind()), flaw });
-        }
-    }
-    Ok(datagram)
+    Datagram::read(bytes)
 }

@@ -37,11 +37,8 @@ pub enum Section<'a> {
     Buckets(Buckets<'a>),
     /// [`kind::REFUSED`].
     Refused(Refused),
-    /// A section of the council: [`kind::PRE_VOTE`] to [`kind::PREDECESSOR`].
-    Council(PartSection<'a>),
-    /// A section of any other type: the type, and the length of the body in bytes. The section belongs to the locks or
-    /// messages, or this version of midge does not know its type. [`kind::CONSTANTS`] counts here, too: it is in
-    /// ordinary traffic, and a driver of the first release expects to decode each section of the council there.
+    /// A section of any other type: the type, and the length of the body in bytes. The section belongs to another part
+    /// of the node, or this version of midge does not know its type.
     Unknown(u8, usize),
 }
 
@@ -61,7 +58,6 @@ impl Section<'_> {
             Self::Page(_) => kind::PAGE,
             Self::Buckets(_) => kind::BUCKETS,
             Self::Refused(_) => kind::REFUSED,
-            Self::Council(section) => section.kind(),
             Self::Unknown(kind, _) => *kind,
         }
     }
@@ -87,7 +83,6 @@ impl<'a> Section<'a> {
             kind::PAGE => Self::Page(Page::read(b, checked)),
             kind::BUCKETS => Self::Buckets(Buckets::read(b)),
             kind::REFUSED => Self::Refused(Refused::read(b)),
-            kind::PRE_VOTE..=kind::PREDECESSOR => Self::Council(PartSection::read(kind, b)),
             unknown => Self::Unknown(unknown, b.take_all().len()),
         };
         // Bytes that are left in the body are an error. Later protocols can add fields to the details, but
@@ -115,11 +110,6 @@ impl<'a> Sections<'a> {
         };
         core::iter::from_fn(next).filter(move |section| kinds.contains(&section.kind))
     }
-
-    /// The number of bytes that are still to read.
-    pub(super) const fn len_left(&self) -> usize {
-        self.0.len()
-    }
 }
 
 impl<'a> Iterator for Sections<'a> {
@@ -143,10 +133,6 @@ impl<'a> PartSection<'a> {
     #[must_use]
     pub const fn new(kind: u8, body: &'a [u8]) -> Self {
         Self { kind, body }
-    }
-
-    fn read(kind: u8, reader: &mut Reader<'a>) -> Self {
-        Self { kind, body: reader.take_all() }
     }
 
     /// The type of the section. [`kind`] lists the types.

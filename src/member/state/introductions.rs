@@ -16,20 +16,14 @@ pub(crate) struct Introductions {
     /// Whether each datagram of this node contains its advertised address. Receivers need this if the source address is
     /// another one, for example behind a NAT.
     pub(crate) sends_advertised: bool,
-    /// The last unverified node that has got a challenge from this one, or has answered its hello with one.
-    pub(crate) last_unverified: Option<Address>,
     /// The member that has sent new details most recently.
     pub(crate) last_with_new_details: Option<Slot>,
-    /// The member that has most recently begun to stop.
-    pub(crate) last_to_stop: Option<Slot>,
     /// Two nodes that use the same address refute each other. To limit this traffic, this node does not refute the
     /// other one before this instant.
     pub(crate) refute_other_node_after: Instant,
     /// Whether an earlier life at this address may have had the incarnation of this node. A node without a clock begins
     /// each life with the same incarnation.
     pub(crate) may_repeat_incarnation: bool,
-    /// The last plain datagram that this node has ignored, and that has shown an existing council.
-    pub(crate) plain_council: ClusterSign,
     /// The member that has most recently begun to get another key than the one in use.
     pub(crate) last_with_other_key: Option<Slot>,
 }
@@ -39,26 +33,11 @@ impl Introductions {
         replies: Deque::new(),
         hellos: 0,
         sends_advertised: false,
-        last_unverified: None,
         last_with_new_details: None,
-        last_to_stop: None,
         refute_other_node_after: Instant::ZERO,
         may_repeat_incarnation: false,
-        plain_council: ClusterSign::NONE,
         last_with_other_key: None,
     };
-}
-
-/// A datagram from a cluster that this node may be unable to join. It delays the founding of a council.
-#[derive(Debug)]
-pub(crate) struct ClusterSign {
-    pub(crate) source: Address,
-    /// When the delay ends.
-    pub(crate) until: Instant,
-}
-
-impl ClusterSign {
-    const NONE: Self = Self { source: Address::NONE, until: Instant::ZERO };
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -43,8 +43,8 @@ pub(crate) struct Joining {
     next_round_at: Instant,
     /// The node belongs to a council, and knows no leader. Then its rounds include the seeds that it only remembers.
     pub(crate) lacks_leader: bool,
-    /// The operator's list also has this node, which is not among `seeds`.
-    pub(crate) lists_own: bool,
+    /// How many entries of the operator's list have no address yet.
+    pub(crate) unresolved: u8,
     /// Whether the application still looks for seeds, for example by resolving names.
     pub(crate) is_seeking: bool,
     /// The pause before the next attempt to join, on average.
@@ -71,7 +71,7 @@ impl Joining {
         due: 0,
         next_round_at: Instant::ZERO,
         lacks_leader: false,
-        lists_own: false,
+        unresolved: 0,
         is_seeking: false,
         delay: Duration::ZERO,
         last_turn: None,

@@ -37,8 +37,7 @@ const fn place_of(event: &Event) -> Option<usize> {
         | Event::Voters
         | Event::OtherCouncil { .. }
         | Event::OtherFounders { .. }
-        | Event::IdConflict { .. }
-        | Event::NotPersisted => return None,
+        | Event::IdConflict { .. } => return None,
     })
 }
 

@@ -10,11 +10,7 @@ pub(crate) struct Probing {
     pub(crate) probe: Probe,
     /// Whether the last probe has failed.
     pub(crate) has_last_probe_failed: bool,
-    /// When the first ping of a probe has last got no answer in time.
-    pub(crate) missed_ack_at: Instant,
     pub(crate) round_trip: RoundTrip,
-    /// The numbers in the last ack and the last nack of any member.
-    pub(crate) last_answers: (Token, Token),
     /// The numbers of the probes that failed most recently. If an answer to one of them still arrives, this node or its
     /// network is slow.
     failed: [Option<Token>; REMEMBERED],
@@ -25,9 +21,7 @@ impl Probing {
     pub(crate) const NONE: Self = Self {
         probe: Probe::NONE,
         has_last_probe_failed: false,
-        missed_ack_at: Instant::ZERO,
         round_trip: RoundTrip::UNKNOWN,
-        last_answers: (Token([0; 4]), Token([0; 4])),
         failed: [None; REMEMBERED],
         next_failed: 0,
     };
