@@ -4,6 +4,7 @@ use core::fmt;
 
 use log::Level;
 use midge::clockbound::{Bounded, ClockError, ClockStatus, Segment, SegmentError};
+use midge::council::Constants;
 use midge::{Node, TimeWindow};
 use nix::errno::Errno;
 
@@ -38,11 +39,6 @@ leases       rest on $ba drift of #a ppm at most
 /// Replaces [`LEASES`] if the bound is too large for leases.
 const LEASES_WITHOUT_BOUND: &str = "\
 leases       rest on a drift of #a ppm at most; leases use true time only if its bound is #c ms or less
-|,\"leases\":$c,\"max_drift_ppm\":#a";
-
-/// Replaces [`LEASES`] on a leader that does without true time for the sake of distant voters.
-const LEASES_OF_DISTANT_LEADER: &str = "\
-leases       rest on a drift of #a ppm at most; the voters are too far away for this bound
 |,\"leases\":$c,\"max_drift_ppm\":#a";
 
 /// Replaces [`LEASES`] if the node requires a bounded clock, and has none that leases can use.
@@ -89,8 +85,6 @@ pub struct TrueTime<'p> {
     max_drift_ppm: u32,
     /// The width of the widest window that leases can use, nanoseconds.
     widest_ns: u64,
-    /// The node [ignores](midge::council::Council::ignores_window) a window that is narrow enough.
-    pub(super) is_ignored: bool,
     /// The user has named the segment (`--clockbound PATH`).
     is_named: bool,
     /// The node votes and leads only with a bounded clock.
@@ -121,7 +115,6 @@ impl<'p> TrueTime<'p> {
             own_drift_ppm: max_drift_ppm,
             max_drift_ppm,
             widest_ns: u64::MAX,
-            is_ignored: false,
             is_named: paths.len() == 1,
             is_required: false,
             has_warned: false,
@@ -161,11 +154,9 @@ impl<'p> TrueTime<'p> {
     ) {
         self.reading = reading;
         let (markers, is_stuck) = (self.clock.read_markers(), self.clock.is_vm_clock_stuck());
-        let constants = &node.council().record().state.constants;
-        self.widest_ns = constants.widest_window_ns();
-        self.is_ignored = reading.is_ok() && node.council().ignores_window();
-        let has_constants = node.council().has_council();
-        self.max_drift_ppm = if has_constants { constants.drift_ppm } else { self.own_drift_ppm };
+        let own = Constants { drift_ppm: self.own_drift_ppm, ..Constants::DEFAULT };
+        let constants = if node.knows_council() { node.kernel().constants() } else { &own };
+        (self.widest_ns, self.max_drift_ppm) = (constants.widest_window_ns(), constants.drift_ppm);
         // `now` must be read after the clock, because the node adds the time since `now` to the reading. With an
         // earlier `now`, true time would seem later than it is, and the leases of others would seem to end too early.
         let (now, slept_ns) = now_and_slept();
@@ -179,12 +170,7 @@ impl<'p> TrueTime<'p> {
         if let Some(disruption) = self.disruptions.detect(&signs) {
             self.disruption = self.disruption.max(Some(disruption));
             self.disruption_count = self.disruption_count.wrapping_add(1);
-            if matches!(disruption, Disruption::Suspected | Disruption::Migrated) {
-                node.handle_disruption(now, None);
-            } else {
-                // The image of a machine that hibernates is a snapshot, too.
-                node.handle_restore(now, disruption == Disruption::Restored);
-            }
+            node.handle_disruption(now);
         }
     }
 
@@ -289,7 +275,6 @@ impl<'p> TrueTime<'p> {
         let (words, leases) = match self.usable() {
             None if self.is_required => (0, NO_LEASES),
             None => (0, LEASES),
-            Some(_) if self.is_ignored => (2, LEASES_OF_DISTANT_LEADER),
             Some(bounded) if bounded.window.width_ns() <= self.widest_ns => (1, LEASES),
             Some(_) if self.is_required => (2, NO_LEASES),
             Some(_) => (2, LEASES_WITHOUT_BOUND),

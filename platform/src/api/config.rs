@@ -2,34 +2,34 @@
 
 use core::fmt;
 
-use midge::council::Constants;
-use midge::node::requests::{Answered, Changes, LeaderRequest, Outcome};
-use midge::{Duration, Node};
+use midge::council::{Answered, ChangeError, Changes, Constants, LeaderRequest};
 
 use super::Api;
 use super::arguments::content_type;
 use super::leader_requests::status_of;
-use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, Values};
+use crate::http::{
+    ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer, Values, none,
+};
 use crate::text::parse_number;
 
-/// The names of the constants, as arguments and in the answer.
+/// The names of the constants that can be changed, as arguments and in the answer.
 pub(crate) const CONSTANTS: [&str; 5] =
     ["lease_ms", "promise_ms", "drift_ppm", "heartbeat_ms", "voters"];
 
 /// The answer: first as text, then, after `|`, as JSON. [`Values`] explains the placeholders.
 const CONFIG: &str = "\
-lease_ms      #a
-promise_ms    #b
-drift_ppm     #c
-heartbeat_ms  #d
-voters        #e
-|{\"lease_ms\":#a,\"promise_ms\":#b,\"drift_ppm\":#c,\"heartbeat_ms\":#d,\"voters\":#e}\n";
+lease_ms        #a
+promise_ms      #b
+drift_ppm       #c
+heartbeat_ms    #d
+voters          #e
+claim_lease_ms  !c
+|{\"lease_ms\":#a,\"promise_ms\":#b,\"drift_ppm\":#c,\"heartbeat_ms\":#d,\"voters\":#e,\"claim_lease_ms\":!c}\n";
 
 const NOT_A_NUMBER: &str = "give each constant once, as a number";
 
 const RANGES: &str = "out of range: lease_ms is 200 to promise_ms; promise_ms is lease_ms to 600000; drift_ppm is 1 to \
-                      100000; heartbeat_ms is lease_ms / 32 to lease_ms / 4, and 20 at least; voters is 0, \
-                      1, 3, 5 or 7";
+                      100000; heartbeat_ms is 20 to lease_ms / 4; voters is 0, 1, 3, 5 or 7";
 
 /// The error for constants that do not fit each other. The request may name only one of them, so it shows them all.
 struct OutOfRange(Constants);
@@ -42,65 +42,13 @@ impl fmt::Display for OutOfRange {
     }
 }
 
-/// The error for a lease that is too short, although all constants are in their ranges.
-struct TooShort {
-    /// The shortest lease that the leader accepts. Only the agent of the leader knows it.
-    shortest: Option<Duration>,
-}
-
-impl fmt::Display for TooShort {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(
-            "lease_ms is too short for the voters to elect a leader: it must be at least four round trips between \
-             them and, with --require-clockbound, four times the width of each voter's time window, so \
-             the leader has to have heard them all. A large drift_ppm shortens each lease, so it may need a longer \
-             lease_ms first; ",
-        )?;
-        match self.shortest {
-            Some(lease) => {
-                // `as_millis` rounds down, so only a greater number is certainly enough.
-                write!(f, "at present, take more than {}", lease.as_millis())
-            }
-            None => {
-                f.write_str("send this request to the leader's agent to see the shortest lease")
-            }
-        }
-    }
-}
-
 impl<const N: usize> Api<'_, N> {
-    /// Shows the constants. A node without the newest replicated state asks the leader.
-    pub(super) fn config(
-        &mut self,
-        request: &Request<'_>,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let state = &self.node.council().record().state;
-        if self.node.council().has_council() && state.id >= self.node.announcement().id {
-            write_constants(&state.constants, content, reply);
-            return Next::Done;
+    pub(super) fn config(&mut self, _: &Request<'_>, content: ContentType, reply: &mut Reply<'_>) {
+        if self.node.knows_council() {
+            write_constants(&self.node.record().state.constants, content, reply);
+        } else {
+            reply.error(StatusCode::NoLeader, content, &self.summary());
         }
-        // Each answer of the leader contains the constants, so any request would do. This one changes nothing.
-        let confirm = LeaderRequest::Confirm { for_ms: 0 };
-        match self.ask_leader(request, &|node, now| node.ask(now, confirm), 0, content, reply) {
-            Some(cursor) => self.resume_config(request, cursor, reply),
-            None => Next::Done,
-        }
-    }
-
-    pub(super) fn resume_config(
-        &mut self,
-        request: &Request<'_>,
-        cursor: Cursor,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let content = content_type(request);
-        match self.required_leader_answer(cursor, content, reply) {
-            Ok((Answered { constants, .. }, _)) => write_constants(&constants, content, reply),
-            Err(next) => return next,
-        }
-        Next::Done
     }
 
     /// Changes the constants that the request names. The other constants stay as they are.
@@ -121,11 +69,7 @@ impl<const N: usize> Api<'_, N> {
                 return Next::Done;
             }
         };
-        let change = |node: &mut Node<N>, now| node.change(now, changes);
-        match self.ask_leader(request, &change, 0, content, reply) {
-            Some(cursor) => self.resume_set_config(request, cursor, reply),
-            None => Next::Done,
-        }
+        self.ask_leader(request, LeaderRequest::Change(changes), 0, content, reply)
     }
 
     pub(super) fn resume_set_config(
@@ -137,17 +81,12 @@ impl<const N: usize> Api<'_, N> {
         let content = content_type(request);
         match self.required_leader_answer(cursor, content, reply) {
             Ok((Answered { outcome, constants, .. }, _)) => match outcome {
-                Outcome::Done => write_constants(&constants, content, reply),
-                Outcome::Constants => {
-                    // If the constants are in their ranges, the leader has refused them because the lease is too short.
+                Ok(()) => write_constants(&constants, content, reply),
+                Err(ChangeError::Invalid) => {
                     let changed = read_changes(request).unwrap_or_default().apply_to(&constants);
-                    let too_short =
-                        TooShort { shortest: self.node.council().shortest_lease(&self.clocks()) };
-                    let why: &dyn fmt::Display =
-                        if changed.are_valid() { &too_short } else { &OutOfRange(changed) };
-                    reply.error(StatusCode::BadRequest, content, why);
+                    reply.error(StatusCode::BadRequest, content, &OutOfRange(changed));
                 }
-                _ => reply.error(status_of(outcome), content, &outcome),
+                Err(error) => reply.error(status_of(error), content, &error),
             },
             Err(next) => return next,
         }
@@ -157,16 +96,28 @@ impl<const N: usize> Api<'_, N> {
 
 /// The values of the [`CONSTANTS`].
 fn numbers(constants: &Constants) -> [u64; CONSTANTS.len()] {
-    let Constants { lease_ms, promise_ms, drift_ppm, heartbeat_ms, voters } = *constants;
+    let Constants { lease_ms, promise_ms, drift_ppm, heartbeat_ms, voters, .. } = *constants;
     [lease_ms, promise_ms, drift_ppm, heartbeat_ms, voters.into()].map(u64::from)
 }
 
 fn write_constants(constants: &Constants, content: ContentType, reply: &mut Reply<'_>) {
     let numbers = &numbers(constants);
-    reply.answer(StatusCode::Ok, content, CONFIG, &Values { numbers, ..Values::NONE });
+    let write = |page: &mut TextBuffer<'_>, _, in_json| match constants.claim_lease_ms {
+        Some(ms) => page.number(ms.into()),
+        None => none(page, in_json),
+    };
+    reply.answer(
+        StatusCode::Ok,
+        content,
+        CONFIG,
+        &Values { numbers, write: &write, ..Values::NONE },
+    );
 }
 
 fn read_changes(request: &Request<'_>) -> Result<Changes, &'static str> {
+    if request.argument("claim_lease_ms", &mut []) != Ok(None) {
+        return Err("claim_lease_ms is fixed when the council is founded; see --claim-lease");
+    }
     let read = |name| {
         let mut space = [0; 16];
         let text = request.argument(name, &mut space).map_err(|_| NOT_A_NUMBER)?;
@@ -182,16 +133,4 @@ fn read_changes(request: &Request<'_>) -> Result<Changes, &'static str> {
         heartbeat_ms: heartbeat_ms?,
         voters: voters?.map(u8::try_from).transpose().map_err(|_| RANGES)?,
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn refusal_of_a_short_lease_names_the_shortest_lease_if_known() {
-        let text = |shortest| TooShort { shortest }.to_string();
-        assert!(text(Some(Duration::from_millis(880))).ends_with("take more than 880"));
-        assert!(text(None).ends_with("to see the shortest lease"));
-    }
 }

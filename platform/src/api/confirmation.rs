@@ -1,8 +1,7 @@
 //! Answers `GET /v1/leader?confirm=1` if this node is the leader. After the request has come, the leader sends a
 //! heartbeat, and a quorum has to acknowledge it.
 
-use midge::council::{Now, Round};
-use midge::node::requests::TIMEOUT;
+use midge::council::{Now, REQUEST_TIMEOUT, Round};
 
 use super::Api;
 use super::leader_requests::CHECK_INTERVAL;
@@ -34,7 +33,7 @@ impl<const N: usize> Api<'_, N> {
             // has changed since the request came: all heartbeats of the new term were sent after the request.
             Some(Cursor { at, .. }) => {
                 let number = at >> MS_BITS;
-                (Round { term: self.node.council().record().term, number }, at as u32 & MS_MASK)
+                (Round { term: self.node.record().term, number }, at as u32 & MS_MASK)
             }
             None => match self.node.confirm(mono, window) {
                 Some(round) => (round, now_ms & MS_MASK),
@@ -44,7 +43,7 @@ impl<const N: usize> Api<'_, N> {
         if self.node.is_confirmed(round) {
             return Ok(true);
         }
-        if u64::from(now_ms.wrapping_sub(started_ms) & MS_MASK) >= TIMEOUT.as_millis() {
+        if u64::from(now_ms.wrapping_sub(started_ms) & MS_MASK) >= REQUEST_TIMEOUT.as_millis() {
             return Ok(false);
         }
         let at = round.number << MS_BITS | u64::from(started_ms);

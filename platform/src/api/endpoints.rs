@@ -130,7 +130,7 @@ impl<const N: usize> Api<'_, N> {
             row(Read, "/v1/leader", Pages(Self::leader, Self::resume_leader), "the leader, and whether its lease is valid"),
             row(Read, "/v1/voters", Pages(Self::voters, Self::resume_voters), "the voters, which elect the leader"),
             row(Change, "/v1/transfer", Pages(Self::transfer, Self::resume_transfer), "transfers the leadership to another voter"),
-            row(Read, "/v1/config", Pages(Self::config, Self::resume_config), "the constants of the council, such as the lease"),
+            row(Read, "/v1/config", Page(Self::config), "the constants of the council, such as the lease"),
             row(Change, "/v1/config", Pages(Self::set_config, Self::resume_set_config), "changes constants of the council"),
             row(Read, "/v1/recover", Pages(Self::recovery_plan, Self::resume_recovery_plan), "whether a forced recovery is possible"),
             row(Change, "/v1/recover", Page(Self::recover), "makes this node the only voter after most voters are lost for good"),

@@ -29,24 +29,20 @@ impl<const N: usize> Api<'_, N> {
             Validity::Unknown => has_to_lead,
             Validity::No => has_to_lead || needs_leader,
         };
-        let is_spare = self.node.is_spare();
         let why = match (status.leaving, self.ready) {
             (false, true) if is_unfit(self.leadership().valid) => {
                 return reply.error(StatusCode::NotReady, content, &self.summary());
             }
             (false, true) => return reply.begin(StatusCode::Ok, ContentType::Text).push(b"ok\n"),
             (true, _) => "leaving",
-            _ if self.voting.awaits_clock && !is_spare => {
-                "this voter has restarted, and needs a clock with a bound; see: midge clock"
+            _ if self.voting.awaits_clock => {
+                "this node may vote, and needs a clock with a bound; see: midge clock"
             }
-            _ if self.voting.awaits_disk && !is_spare => {
-                "this voter has restarted, and waits for a disk, or for the first lease of the elected node"
+            _ if self.voting.awaits_disk => {
+                "this node may vote, and waits for its disk, or until promise_ms has passed since its start"
             }
             _ if self.voting.awaits_replacement => {
                 "this node has lost its vote in a restart, and waits until the leader has replaced that voter"
-            }
-            _ if self.voting.awaits_clock || self.voting.awaits_disk => {
-                "this node may have to replace a voter, but cannot yet; see: midge status"
             }
             _ if status.seeds.is_empty() && self.seeds.has_unresolved() => {
                 "not joined yet: names do not resolve"

@@ -1,7 +1,6 @@
 //! `GET /v1/leader`: which node leads, or why no node does.
 
-use midge::council::{Now, Term};
-use midge::node::requests::{Answered, LeaderRequest, Outcome};
+use midge::council::{Answered, LeaderRequest, Now, Obstacle, Term};
 use midge::{Address, Duration, Leadership, Validity};
 
 use super::arguments::{content_type, read_switch};
@@ -14,7 +13,7 @@ use crate::http::{
 use crate::text::parse_number;
 
 /// The answer: as text before the `|`, and as JSON after it. [`Values`] explains the placeholders. `midge lead` relies
-/// on `self` and `trouble` being the last fields, and may be older than its agent.
+/// on `self` and `trouble` being the last fields.
 const LEADER: &str = "\
 leader       !a
 name         !n
@@ -138,10 +137,7 @@ impl<const N: usize> Api<'_, N> {
         reply: &mut Reply<'_>,
     ) -> Next {
         let confirm = LeaderRequest::Confirm { for_ms: confirmed_ms(request, kind) };
-        match self.ask_leader(request, &|node, now| node.ask(now, confirm), kind, content, reply) {
-            Some(cursor) => self.resume_leader(request, cursor, reply),
-            None => Next::Done,
-        }
+        self.ask_leader(request, confirm, kind, content, reply)
     }
 
     /// Passes the leader's answer on to the client. The confirmed time counts from when this node asked the leader,
@@ -168,12 +164,10 @@ impl<const N: usize> Api<'_, N> {
             left_ms = 0;
         }
         let claim = match answer {
-            Some((Answered { outcome: Outcome::Done, .. }, _))
-                if left_ms == 0 && cursor.kind == FIRST =>
-            {
+            Some((Answered { outcome: Ok(()), .. }, _)) if left_ms == 0 && cursor.kind == FIRST => {
                 return self.ask_for_confirmation(request, SECOND, content, reply);
             }
-            Some((Answered { outcome: Outcome::Done, term, .. }, by)) if left_ms > 0 => {
+            Some((Answered { outcome: Ok(()), term, .. }, by)) if left_ms > 0 => {
                 let until = self.now + Duration::from_millis(left_ms.into());
                 reply.set_basis(Basis { kind: self.led_by_another(), until });
                 let until_ms = unix_ms + u64::from(left_ms);
@@ -214,11 +208,10 @@ impl<const N: usize> Api<'_, N> {
     }
 
     pub(super) fn write_council(&self, page: &mut TextBuffer<'_>, in_json: bool) {
-        let council = self.node.council();
         let expects_council = self.node.is_founding()
             || self.voting.awaits_council
-            || council.ended().is_some()
-            || self.node.remembering_member().is_some();
+            || self.voting.awaits_founders
+            || matches!(self.node.obstacle(self.now), Some(Obstacle::Remembered(_)));
         if in_json && !self.node.knows_council() && !expects_council {
             return none(page, in_json);
         }
@@ -232,7 +225,7 @@ impl<const N: usize> Api<'_, N> {
         let (valid, leases, guarantee) = match valid {
             Validity::No => ("no", "", ""),
             Validity::Unknown => ("unknown", "", ""),
-            Validity::Yes(_) if council.is_safe_on_either(&self.clocks()) => {
+            Validity::Yes(_) if self.node.kernel().is_safe_on_either(&self.clocks()) => {
                 ("yes", "true_time", BOTH_CLOCKS)
             }
             Validity::Yes(_) => ("yes", "monotonic", MONOTONIC),
@@ -255,7 +248,7 @@ impl<const N: usize> Api<'_, N> {
                 }
                 (b'a', Some(leader)) => show(page, in_json, &leader),
                 (b'l', _) if !leases.is_empty() => show(page, in_json, &leases),
-                (b'o', _) => match self.node.other_council() {
+                (b'o', _) => match self.node.other_council(self.now) {
                     Some(member) => show(page, in_json, &member),
                     None => none(page, in_json),
                 },

@@ -2,12 +2,11 @@
 
 use core::fmt;
 
-use midge::node::requests::{Answered, Outcome, Reply as LeaderReply};
+use midge::council::{Answered, ChangeError, LeaderRequest, Reply as LeaderReply};
 use midge::wire::Token;
-use midge::{Address, Duration, Instant, Node, Validity};
+use midge::{Address, Duration, Validity};
 
 use super::messages::TOO_MANY;
-use super::summary::has_council;
 use super::{Api, UNIX};
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode};
 
@@ -26,39 +25,39 @@ pub(super) const fn token_in(cursor: Cursor) -> Token {
 }
 
 impl<const N: usize> Api<'_, N> {
-    /// Calls `ask`, which sends a request to the leader. Returns a cursor of this `kind`, with which
-    /// [`leader_answer`](Self::leader_answer) finds the answer. Returns `None` if this method has answered the client
-    /// with an error.
+    /// Sends a request to the leader, or answers the client with an error. The client waits with a cursor of this
+    /// `kind`, with which [`leader_answer`](Self::leader_answer) finds the answer.
     pub(super) fn ask_leader(
         &mut self,
         request: &Request<'_>,
-        ask: &dyn Fn(&mut Node<N>, Instant) -> Option<Token>,
+        ask: LeaderRequest,
         kind: u8,
         content: ContentType,
         reply: &mut Reply<'_>,
-    ) -> Option<Cursor> {
+    ) -> Next {
         // A node has room for only a few requests to the leader. Clients over TCP must not take all of it.
         if request.listener != UNIX {
             let why = "only clients of the Unix socket can ask the leader";
             reply.error(StatusCode::Forbidden, content, &why);
-            return None;
+            return Next::Done;
         }
-        if !has_council(self.node) {
+        if !self.node.knows_council() {
             reply.error(StatusCode::NoLeader, content, &self.summary());
-            return None;
+            return Next::Done;
         }
-        let token = if reply.may_wait() { ask(self.node, self.now) } else { None };
+        let token = if reply.may_wait() { self.node.ask(self.now, ask) } else { None };
         let Some(Token(token)) = token else {
             let (status, why) = TOO_MANY;
             reply.error(status, content, &why);
-            return None;
+            return Next::Done;
         };
         // The upper half of `at` is the token, and the lower half is the time of the request in milliseconds.
         // `leader.rs` computes from this time how old the request is. After a disruption, such as a pause of the
         // machine, the result may be wrong. `mask` has the lowest byte of the number of disruptions so far, so that
         // `leader.rs` notices later ones.
         let at = u64::from(u32::from_le_bytes(token)) << 32 | u64::from(self.now_ms());
-        Some(Cursor { kind, mask: self.true_time.disruptions() as u8, at })
+        // If this node leads, it has the answer as soon as the loop has sent its datagrams.
+        Next::Wait(Cursor { kind, mask: self.true_time.disruptions() as u8, at }, self.now)
     }
 
     /// Returns the leader's answer and address, or `None` if no leader has answered in time.
@@ -102,11 +101,11 @@ impl<const N: usize> Api<'_, N> {
     }
 }
 
-/// The HTTP status for an outcome other than [`Outcome::Done`].
-pub(super) fn status_of(outcome: Outcome) -> StatusCode {
-    match outcome {
-        Outcome::NotLeader => StatusCode::NoLeader,
-        Outcome::Constants => StatusCode::BadRequest,
-        _ => StatusCode::Conflict,
+/// The HTTP status for a refusal of the leader.
+pub(super) fn status_of(error: ChangeError) -> StatusCode {
+    match error {
+        ChangeError::NotLeader => StatusCode::NoLeader,
+        ChangeError::Invalid | ChangeError::TooShort => StatusCode::BadRequest,
+        ChangeError::Busy | ChangeError::NotReady | ChangeError::TooSoon => StatusCode::Conflict,
     }
 }

@@ -7,6 +7,7 @@ use midge::{Duration, Validity};
 
 use super::arguments::content_type;
 use super::locks::ReportReason;
+use super::summary::TO_GET_LOCKS;
 use super::table::{Row, printable, write_titles};
 use super::{Api, UNIX};
 use crate::http::{
@@ -269,7 +270,10 @@ impl<const N: usize> Api<'_, N> {
         let leader = self.leadership().leader;
         let lacks_locks = leader.is_some_and(|leader| self.node.lacks_locks(leader));
         if lacks_locks {
-            report(StatusCode::OldLeader, &self.old_voters(task));
+            let why = format_args!(
+                "the leader does not support {task}: it is a midge-mini, or has the tag locks=no; {TO_GET_LOCKS}"
+            );
+            report(StatusCode::OldLeader, &why);
         }
         lacks_locks
     }

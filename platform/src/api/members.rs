@@ -154,7 +154,12 @@ impl<const N: usize> Api<'_, N> {
             if filter.accepts(&member) {
                 let mark = page.mark();
                 match cursor.kind {
-                    JSON => json_row(page, &member, &voters, cursor.mask & COMMA != 0),
+                    JSON => {
+                        let is_same =
+                            |it: &&VoterStatus| it.address == member.address && it.id == member.id;
+                        let leads = voters.iter().find(is_same).map(|it| self.leads(it));
+                        json_row(page, &member, leads, cursor.mask & COMMA != 0);
+                    }
                     TABLE => table_row(page, &member, cursor.mask.into()),
                     _ => page.display(&format_args!("{}\n", member.address)),
                 }
@@ -191,20 +196,19 @@ fn read_states(request: &Request<'_>, space: &mut [u8]) -> Result<Option<u8>, &'
     Ok(Some(mask))
 }
 
+/// `leads` is `None` for a member without a vote.
 pub(super) fn json_row(
     page: &mut TextBuffer<'_>,
     member: &Member<'_>,
-    voters: &[VoterStatus],
+    leads: Option<bool>,
     comma: bool,
 ) {
-    let is_same = |voter: &&VoterStatus| voter.address == member.address && voter.id == member.id;
-    let voter = voters.iter().find(is_same);
     page.push(if comma { b",\n" } else { b"\n" });
     member_json(page, member, "");
     let values = Values {
         numbers: &[
-            voter.is_some().into(),
-            voter.is_some_and(|voter| voter.leads).into(),
+            leads.is_some().into(),
+            (leads == Some(true)).into(),
             member.rtt_us.into(),
             member.own.into(),
         ],

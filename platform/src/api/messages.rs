@@ -10,7 +10,6 @@ use super::answers::{MessageWriter, write_error};
 use super::arguments::{Refusal, content_type, read_seconds, refuse_with};
 use super::locks::{LEAVING, ReportReason};
 use super::members::{Filter, SPACE};
-use super::summary::has_council;
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer};
 use crate::messages::{Outcome, Progress};
 
@@ -102,7 +101,7 @@ impl<const N: usize> Api<'_, N> {
         let status = self.node.status();
         let is_alone = status.joined && status.alive + status.suspect == 1;
         let is_certain = is_alone || self.now.since(self.about.started) > TIME_TO_LEARN;
-        let is_missing = is_certain && !has_council(self.node);
+        let is_missing = is_certain && !self.node.knows_council();
         if is_missing {
             report(StatusCode::NoLeader, &self.summary());
         }

@@ -59,12 +59,12 @@ use crate::seeds::Seeds;
 
 pub use clock::TrueTime;
 pub(crate) use config::CONSTANTS;
-pub(crate) use leave::KeptVote;
+pub(crate) use leave::KEPT_VOTE;
 pub(crate) use locks::{Progress, WRONG_NAME};
 pub(crate) use messages::explain_failure;
 pub(crate) use stats::Figure;
 pub use stats::{Counters, Hooks as HookStats, LoopStats, SyncStats};
-pub use summary::{LostClaim, VotingStatus};
+pub use summary::VotingStatus;
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -69,7 +69,7 @@ impl<const N: usize> Api<'_, N> {
             return Err(ConfigError::Tags);
         }
         let present = self.node.status().own.tags;
-        let tags = changed_tags(present, tag, is_removed, self.voting.keeps_vote);
+        let tags = changed_tags(present, tag, is_removed);
         self.node.set_tags(self.now, &tags.ok_or(ConfigError::Tags)?)
     }
 

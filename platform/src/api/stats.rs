@@ -338,14 +338,16 @@ impl<const N: usize> Api<'_, N> {
             "live_voters voters that are alive or suspect, as far as this node knows",
             count_live(&voters) as u64,
         );
-        let has_other = self.node.other_council().is_some();
+        let has_other = self.node.other_council(self.now).is_some();
         figures.gauge(
-            "other_council 1 while a member belongs to another council than this node",
+            "other_council 1 while a member follows the leader of another council",
             has_other.into(),
         );
+        let own = self.node.record().council;
+        let named = self.node.claim_entry().map_or(own, |entry| entry.council);
         figures.gauge(
-            "lost_claim 1 while another council has the founding claim",
-            self.voting.lost_claim.is_some().into(),
+            "lost_claim 1 while the claim names another council",
+            (own.is_some() && named.is_some() && named != own).into(),
         );
         figures.gauge_us(
             "uptime_us time since the start of the agent",

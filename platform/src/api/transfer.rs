@@ -1,8 +1,7 @@
 //! `POST /v1/transfer`: the leader transfers its leadership.
 
 use midge::Address;
-use midge::council::NOBODY;
-use midge::node::requests::{Answered, LeaderRequest, Outcome};
+use midge::council::{Answered, ChangeError, LeaderRequest, NOBODY};
 
 use super::Api;
 use super::arguments::{NODE_BYTES, Refusal, content_type, refuse};
@@ -35,12 +34,7 @@ impl<const N: usize> Api<'_, N> {
                 return Next::Done;
             }
         };
-        let transfer = LeaderRequest::Transfer { to };
-        // The 0 is the `kind` of the cursor. `resume_transfer` does not need it.
-        match self.ask_leader(request, &|node, now| node.ask(now, transfer), 0, content, reply) {
-            Some(cursor) => self.resume_transfer(request, cursor, reply),
-            None => Next::Done,
-        }
+        self.ask_leader(request, LeaderRequest::Transfer { to }, 0, content, reply)
     }
 
     /// Returns the id of the member that `node` names. If `node` is empty, returns [`NOBODY`]: then the leader chooses
@@ -53,7 +47,6 @@ impl<const N: usize> Api<'_, N> {
         // The list of voters is searched first, because the member table may not have the id yet.
         let voters = self.node.voters(self.now);
         let id = voters.iter().find(|voter| voter.address == address).map(|voter| voter.id);
-        let id = id.filter(|id| *id != NOBODY);
         let id = id.or_else(|| self.node.member(address).map(|m| m.id)).unwrap_or(NOBODY);
         if id == NOBODY { Err((StatusCode::NotFound, "there is no such voter")) } else { Ok(id) }
     }
@@ -79,13 +72,9 @@ impl<const N: usize> Api<'_, N> {
                 Ok(answer) => answer,
                 Err(next) => return next,
             };
-        if outcome == Outcome::Busy {
-            let why = "another change is under way, or the voters could not elect a successor now: their disks or \
-                       links may have failed. See midge voters, and try again";
-            reply.error(status_of(outcome), content, &why);
-            return Next::Done;
-        } else if outcome != Outcome::Done {
-            reply.error(status_of(outcome), content, &outcome);
+        if let Err(error) = outcome {
+            let advice = if error == ChangeError::NotReady { "; see: midge voters" } else { "" };
+            reply.error(status_of(error), content, &format_args!("{error}{advice}"));
             return Next::Done;
         }
         // A leader that is asked to transfer to itself stays the leader.

@@ -242,17 +242,6 @@ pub(super) fn list_argument(
 
 /// Sends a request that changes something, and prints the answer.
 pub(super) fn send_change(options: &Options, start: &str, value: &str) -> Result<(), Failure> {
-    send_change_within(TIMEOUT_SECS, options, start, value)
-}
-
-/// Like [`send_change`], but waits for each piece of the answer for `timeout_secs` at most.
-#[inline(never)]
-pub(super) fn send_change_within(
-    timeout_secs: u16,
-    options: &Options,
-    start: &str,
-    value: &str,
-) -> Result<(), Failure> {
     let mut space = [0; REQUEST_BYTES];
     let mut request = start_request(&mut space, "");
     push_argument(&mut request, start, trim(value));

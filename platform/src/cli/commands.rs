@@ -322,7 +322,7 @@ pub(super) static COMMANDS: [Command; 26] = [
         options: &[SHOW, ASK],
         operands: Operands::Zero,
         notes: text!(
-            "If the only voter is lost for good, see midge recover --help.\n\n\
+            "The leader chooses the voters. If most of them are lost for good, see midge recover --help.\n\n\
              example: midge voters --watch"
         ),
         run: council::voters,
@@ -346,13 +346,12 @@ pub(super) static COMMANDS: [Command; 26] = [
         operands: Operands::ZeroOrMore,
         notes: text!(
             "lease_ms      how long a leader leads without an answer from the voters\n\
-             promise_ms    the upper limit of lease_ms. When a voter has restarted, the next\n\
-            \x20             leader may have to wait for this long\n\
+             promise_ms    the upper limit of lease_ms; a restarted voter waits for so long\n\
              heartbeat_ms  time between two heartbeats; at most a quarter of lease_ms\n\
              drift_ppm     how much clocks drift at most, in parts per million\n\
              voters        how many nodes vote: 1, 3, 5 or 7; 0: midge chooses the number\n\n\
-             Raise promise_ms before lease_ms. To lower both, lower lease_ms first. You can\n\
-             lower promise_ms when the present leader and lease_ms are as old as promise_ms.\n\n\
+             Raise promise_ms before lease_ms. To lower both, lower lease_ms first. claim_lease_ms is fixed at the \
+             founding.\n\n\
              example: midge config set lease_ms=800 heartbeat_ms=200"
         ),
         run: council::config,
@@ -367,20 +366,14 @@ pub(super) static COMMANDS: [Command; 26] = [
                     text!("print the state of each voter, and whether --force is possible"),
                 ),
                 Opt::new("force", text!("make this node the only voter; others join it later")),
-                Opt::new(
-                    "without ADDR,...",
-                    text!(
-                        "ignore these nodes, which a refusal has named: they belong to another cluster"
-                    ),
-                ),
             ]),
             SHOW,
             ASK,
         ],
         operands: Operands::Zero,
         notes: text!(
-            "A leader needs most of the voters. Use --force only if too many are gone for good. Voters \
-             that are only out of reach may still have a leader: stop them first.\n\n\
+            "A leader needs most of the voters. If too many are lost for good, make sure that they stay off, and use \
+             --force on one node. A cluster with a claim (--bootstrap-cmd) heals itself instead.\n\n\
              example: midge recover --plan"
         ),
         run: council::recover,
@@ -490,10 +483,8 @@ pub(super) static COMMANDS: [Command; 26] = [
         operands: Operands::Zero,
         notes: text!(
             "The other members see the node as left, not as failed. The command returns when the agent has \
-             stopped. This takes up to 4 seconds, or 14 if a program of --on-leader runs. A voter first waits until \
-             another member has replaced it: mostly a few seconds, and 3 minutes with slow disks or an outage. \
-             After 200 seconds, the command fails, but the agent goes on leaving. The command warns if the node has \
-             kept its vote or the founding claim.\n\n\
+             stopped. A voter first hands over its vote. That takes about a second, and at most 25 s and promise_ms. \
+             The command warns if the node has kept its vote or the claim.\n\n\
              example: midge leave"
         ),
         run: client::leave,

@@ -18,8 +18,8 @@ use crate::socket::{Socket, SocketPath, SocketPaths};
 /// How long a command waits until the agent reads or sends more bytes.
 pub(super) const TIMEOUT_SECS: u16 = 10;
 
-/// How long `midge leave` waits until the agent has stopped. A voter waits for up to 3 minutes until another member has
-/// replaced it, and a script may end the machine as soon as the command returns.
+/// How long `midge leave` waits until the agent has stopped. A voter may take 25 s and the longest promise, and hooks
+/// take their time. A script may end the machine as soon as the command returns.
 pub(super) const LEAVE_TIMEOUT_SECS: u16 = 200;
 
 /// The value of `--cluster`, or `default`.

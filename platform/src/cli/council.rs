@@ -1,11 +1,11 @@
 //! The commands about the leader and its voters: `leader`, `voters`, `transfer`, `config`, `recover`.
 
-use super::client::{ask, content_type, get, list_argument, push_argument, show, start_request};
+use super::client::{ask, content_type, get, push_argument, show, start_request};
 use super::leadership::says_yes;
 use super::options::{Options, Value};
 use super::{Failure, client, write};
 use crate::api::CONSTANTS;
-use crate::http::{PAGE_BYTES, TextBuffer};
+use crate::http::PAGE_BYTES;
 use crate::lines::trim;
 use crate::text::{Excerpt, cut, parse_number};
 
@@ -42,9 +42,6 @@ pub(super) fn voters(options: &Options) -> Result<(), Failure> {
     show(options, &start_request(&mut [0; client::REQUEST_BYTES], "GET /v1/voters"))
 }
 
-/// With slow disks, the agent answers a request for a transfer after up to 30 s.
-const TRANSFER_TIMEOUT_SECS: u16 = 35;
-
 pub(super) fn transfer(options: &Options) -> Result<(), Failure> {
     let node = options.operands().next();
     // `midge transfer "$NODE"` gives an empty name if `NODE` is not set.
@@ -54,7 +51,7 @@ pub(super) fn transfer(options: &Options) -> Result<(), Failure> {
         )));
     }
     let node = node.unwrap_or_default();
-    client::send_change_within(TRANSFER_TIMEOUT_SECS, options, "POST /v1/transfer?to=", node)
+    client::send_change(options, "POST /v1/transfer?to=", node)
 }
 
 /// Runs `config get` and `config set`. If one of the given values is invalid, `config set` changes nothing.
@@ -76,7 +73,8 @@ pub(super) fn config(options: &Options) -> Result<(), Failure> {
     let mut separator = "?";
     for change in changes.map(trim) {
         // The agent ignores unknown keys, so a misspelt key has to be found here.
-        if !cut(change, b'=').is_some_and(|(key, _)| CONSTANTS.contains(&key)) {
+        let is_known = |key| CONSTANTS.contains(&key) || key == "claim_lease_ms";
+        if !cut(change, b'=').is_some_and(|(key, _)| is_known(key)) {
             return Err(Failure::usage(format_args!(
                 "`{}` is not KEY=VALUE with a known key",
                 Excerpt(change)
@@ -87,22 +85,14 @@ pub(super) fn config(options: &Options) -> Result<(), Failure> {
     ask(options, &request, content_type(options), &mut write)
 }
 
-/// No environment variable can set `--force` or `--without`.
+/// No environment variable can set `--force`.
 pub(super) fn recover(options: &Options) -> Result<(), Failure> {
-    let is_given = |name| options.last(name).is_some_and(|value| !value.from_environment);
+    let is_forced = options.last("force").is_some_and(|value| !value.from_environment);
     let mut space = [0; client::REQUEST_BYTES];
-    let add_without = |name, request: &mut TextBuffer<'_>| {
-        if is_given("without") { list_argument(options, "without", name, request) } else { Ok(()) }
-    };
-    match (options.has_unless("plan", "force"), is_given("force")) {
-        (true, false) => {
-            let mut request = start_request(&mut space, "GET /v1/recover");
-            add_without("?without=", &mut request)?;
-            show(options, &request)
-        }
+    match (options.has_unless("plan", "force"), is_forced) {
+        (true, false) => show(options, &start_request(&mut space, "GET /v1/recover")),
         (false, true) => {
-            let mut request = start_request(&mut space, "POST /v1/recover?force=1");
-            add_without("&without=", &mut request)?;
+            let request = start_request(&mut space, "POST /v1/recover?force=1");
             ask(options, &request, content_type(options), &mut write)
         }
         _ => Err(Failure::usage(format_args!(

@@ -115,20 +115,14 @@ kinds! {
     /// This node knows no leader any more.
     LostLeader = "!lost_leader midge status says why",
     /// The set of voters changed.
-    Voters = "voters midge voters lists them; do not let an autoscaler remove them",
-    /// A member belongs to an unrelated council.
-    OtherCouncil = "!other_council that member belongs to another council, founded apart; midge status says what \
-                    to do",
-    /// A member belongs to a rival council. Two councils are rivals if both come from forced recoveries of the same
-    /// one.
-    RivalCouncil = "!rival_council both were recovered by force from the same one; they become one: the leader of \
-                    one of them gives way",
+    Voters = "voters midge voters lists them",
+    /// A member follows the leader of another council.
+    OtherCouncil = "!other_council that member follows the leader of another council; the two become one",
     /// A member founds a council with another list of founders.
     OtherFounders = "!other_founders that member has another list of --bootstrap-members; give every node \
                      the same list",
     /// Two live members have the same node id.
-    IdConflict = "!id_conflict two live members have the same node id, so neither votes; midge status says what to \
-                  do",
+    IdConflict = "!id_conflict two live members have the same node id; the younger one takes a new id, and has no vote",
     /// The disk lacks the newest record of the council, so this node has no vote.
     NoVote = "!no_vote this node cannot vote until its disk has stored the record; it is still a member",
     /// The disk now has the newest record of the council, so this node can vote again.
@@ -400,12 +394,12 @@ impl EventRecord {
                 Kind::LostLeader
             }
             Event::Voters => {
-                self.number("voters", node.announcement().addresses.len() as u32);
+                self.number("voters", node.record().state.configuration.voters().count() as u32);
                 Kind::Voters
             }
-            Event::OtherCouncil { from, rival } => {
+            Event::OtherCouncil { from } => {
                 self.address("from", from);
-                if rival { Kind::RivalCouncil } else { Kind::OtherCouncil }
+                Kind::OtherCouncil
             }
             Event::OtherFounders { from } => {
                 self.address("from", from);
@@ -416,7 +410,6 @@ impl EventRecord {
                 self.address("other", second);
                 Kind::IdConflict
             }
-            Event::NotPersisted => Kind::NoVote,
             // A later version of the core may have further events.
             _ => Kind::Other,
         };

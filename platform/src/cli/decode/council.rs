@@ -1,280 +1,189 @@
 //! Writes the sections of the council, locks and messages. `docs/wire.md` lists their fields.
 
-use midge::Address;
 use midge::council::{
-    AnnouncedLeader, Append, Body, ClaimStep, Constants, Message, Reading, Report, State, ToldEnd,
-    Version, Voters,
+    Beat, Body, Changes, Constants, CouncilId, LeaderRequest, Message, Mood, Section, Standing,
+    State, Version,
 };
-use midge::node::Announcement;
-use midge::node::requests::LeaderRequest;
-use midge::wire::{Field, PartSection};
+use midge::wire::{Field, PartSection, Token, kind};
 use midge::{lock, message};
 
 use super::output::Output;
-use crate::text::parts;
+use crate::api::CONSTANTS;
 
 /// Writes a section and its rows.
-#[inline(never)]
 pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
-    // The output does not show the addresses of the sender and the receiver, so `decode` gets none.
-    if let Some(it) = section.decode(Address::NONE, Address::NONE) {
-        message(output, &it);
-    } else if let Some(it) = section.beacon() {
-        beacon(output, &it);
-    } else if let Some((token, it)) = section.ask() {
-        output.token("token", token);
-        ask(output, &it);
-    } else if let Some((token, answer)) = section.answer() {
-        output.token("token", token);
-        output.display("outcome", &answer.outcome);
-        output.number("term", answer.term.token());
-        constants(output, &answer.constants);
-    } else if let Some(from) = section.change_from() {
-        version(output, from);
-    } else if let Some(known) = section.known_constants() {
-        version(output, known.id);
-        constants(output, &known.constants);
-    } else if let Some(inquiry) = section.inquiry() {
-        output.hex("cluster", inquiry.cluster, 16);
-        output.hex("from", inquiry.from, 16);
-        output.number("age_ms", inquiry.age_ms.into());
-        output.flag("asking", inquiry.is_asking);
-        output.flag("seeking", inquiry.is_seeking);
-        output.flag("only_reads", inquiry.only_reads);
-        output.flag("reads_claim", inquiry.reads_claim);
-        output.flag("knows_seeker", inquiry.knows_seeker);
-        match inquiry.reading {
-            Reading::None => {}
-            Reading::Failing => output.text("reading", "failing"),
-            Reading::UnderWay => output.text("reading", "under-way"),
-            Reading::Done => output.text("reading", "done"),
-        }
-        if inquiry.founder != 0 {
-            output.hex("founder", inquiry.founder, 16);
-            output.number("founder_age_ms", inquiry.founder_age_ms.into());
-            output.number("founder_span_ms", inquiry.founder_span_ms.into());
-        }
-        if let Some(term) = inquiry.removal {
-            output.number("removal_clock", term.token());
-        }
-    } else if let Some(ToldEnd { ended, leases_ms, age_ms, is_final, id }) = section.ended() {
-        output.hex("cluster", ended.cluster, 16);
-        output.number("term", ended.term.token());
-        output.number("leases_ms", leases_ms.into());
-        output.number("age_ms", age_ms.into());
-        output.flag("final", is_final);
-        output.number("news", id.into());
-    } else if let Some(limits) = section.voter_limits() {
-        output.number("lease_ms", limits.shortest_lease_ms.into());
-        output.number("least_term_secs", limits.least_term_secs.into());
-    } else if let Some(ended) = section.predecessor() {
-        output.hex("cluster", ended.cluster, 16);
-        output.number("term", ended.term.token());
-    } else if let Some(check) = section.claim_check() {
-        output.hex("cluster", check.cluster, 16);
-        output.number("age_ms", check.age_ms.into());
-        let (step, news) = match check.step {
-            ClaimStep::Question => ("question", None),
-            ClaimStep::QuestionOfElected => ("question_of_elected", None),
-            ClaimStep::Answer => ("answer", None),
-            ClaimStep::QuestionAfterRestart { term, news, delays_election } => {
-                output.number("term", term.token());
-                output.flag("delays_election", delays_election);
-                ("question_after_restart", Some(news))
-            }
-            ClaimStep::Denial => ("denial", None),
-            ClaimStep::Majority => ("majority", None),
-            ClaimStep::Watch => ("watch", None),
-            ClaimStep::LastLeader { term, is_unchecked } => {
-                output.number("term", term.token());
-                output.flag("unchecked", is_unchecked);
-                ("last_leader", None)
-            }
-            ClaimStep::HeldQuestion => ("held_question", None),
-            ClaimStep::Held { is_unchecked, generation } => {
-                output.flag("unchecked", is_unchecked);
-                output.number("generation", generation.into());
-                ("held", None)
-            }
-            ClaimStep::Refutation { news } => ("refutation", Some(news)),
-            ClaimStep::Announced(remarks) => {
-                output.flag("old_origin", remarks.has_old_origin);
-                output.flag("bound", remarks.is_bound);
-                output.flag("old_leader", remarks.has_old_leader);
-                output.flag("of_elected", remarks.is_of_elected);
-                let leader = match remarks.leader {
-                    AnnouncedLeader::Believed => "believed",
-                    AnnouncedLeader::Unconfirmed => "unconfirmed",
-                    AnnouncedLeader::Waiting => "waiting",
-                    AnnouncedLeader::Lost => "lost",
-                };
-                output.display("leader_is", &leader);
-                ("announced", None)
-            }
-            ClaimStep::Awaited(leader) => {
-                output.display("leader", &leader.address);
-                output.number("term", leader.version.term.token());
-                output.number("seq", leader.version.seq);
-                output.flag("rises", leader.rises);
-                ("awaited", None)
-            }
-            ClaimStep::FirstFounder { founder } => {
-                output.hex("founder", founder, 16);
-                ("first_founder", None)
-            }
+    if kind::COUNCIL.contains(&section.kind()) {
+        return match Section::decode(section) {
+            Some(decoded) => of_council(output, &decoded),
+            None => output.flag("malformed", true),
         };
-        output.display("step", &step);
-        if let Some(news) = news {
-            output.number("news", news.into());
+    }
+    let mut write_field = |field: Field<'_>| match field {
+        Field::Item => output.begin(2),
+        Field::Number(key, number) => output.number(key, number),
+        Field::Text(key, text) => output.quoted(key, text),
+        Field::Address(key, address) => output.display(key, &address),
+    };
+    lock::explain(section, &mut write_field);
+    message::explain(section, &mut write_field);
+}
+
+fn of_council(output: &mut Output<'_>, section: &Section) {
+    match section {
+        Section::Message(it) => message(output, it),
+        Section::Announcement(it) => {
+            output.text("what", "announcement");
+            council(output, it.council);
+            output.flag("has_leader", it.has_leader);
+            if let Some(word) = &it.word {
+                output.hex("leader", word.leader, 16);
+                output.number("serial", word.serial.into());
+                state(output, &word.state);
+            }
         }
-    } else {
-        let mut write_field = |field: Field<'_>| match field {
-            Field::Item => output.begin(2),
-            Field::Number(key, number) => output.number(key, number),
-            Field::Text(key, text) => output.quoted(key, text),
-            Field::Address(key, address) => output.display(key, &address),
-        };
-        lock::explain(section, &mut write_field);
-        message::explain(section, &mut write_field);
+        Section::Intent(it) => {
+            output.text("what", "intent");
+            output.hex("founder", it.founder, 16);
+            output.hex("list", it.list, 16);
+        }
+        Section::Ask(it) => {
+            request(output, it.request);
+            output.token("token", Token(it.token));
+            version(output, it.version);
+        }
+        Section::Answered(it) => {
+            output.text("what", "answered");
+            output.token("token", Token(it.token));
+            if let Err(why) = it.outcome {
+                output.display("refused", &why);
+            }
+            output.number("term", it.term.token());
+            constants(output, &it.constants);
+        }
     }
 }
 
-fn beacon(output: &mut Output<'_>, beacon: &Announcement) {
-    output.hex("cluster", beacon.cluster, 16);
-    output.hex("leader_id", beacon.leader_id, 16);
-    let values = [beacon.id.term.token(), beacon.id.seq, u64::from(beacon.promise_ms)];
-    numbers(output, "id_term id_seq longest_promise_ms", &values);
-    for (at, address) in beacon.addresses.iter().enumerate() {
-        output.begin(2);
-        output.flag("leader", at == 0 && beacon.leader().is_some());
-        output.display("addr", address);
-    }
-}
-
-fn ask(output: &mut Output<'_>, ask: &LeaderRequest) {
-    match ask {
+fn request(output: &mut Output<'_>, request: LeaderRequest) {
+    match request {
         LeaderRequest::Confirm { for_ms } => {
             output.text("what", "confirm");
-            output.number("for_ms", u64::from(*for_ms));
+            output.number("for_ms", for_ms.into());
         }
         LeaderRequest::Transfer { to } => {
             output.text("what", "transfer");
-            output.hex("to", *to, 16);
+            output.hex("to", to, 16);
         }
-        LeaderRequest::Change(to) => {
+        LeaderRequest::Change(Changes {
+            lease_ms,
+            promise_ms,
+            drift_ppm,
+            heartbeat_ms,
+            voters,
+        }) => {
             output.text("what", "change");
-            constants(output, to);
+            settings(
+                output,
+                [lease_ms, promise_ms, drift_ppm, heartbeat_ms, voters.map(u32::from)],
+            );
         }
     }
 }
 
 fn message(output: &mut Output<'_>, message: &Message) {
-    output.hex("cluster", message.cluster, 16);
-    output.hex("from", message.from.id, 16);
-    output.hex("to", message.to.id, 16);
+    let what = match message.body {
+        Body::PreVote { .. } => "pre-vote",
+        Body::PreVoted { .. } => "pre-voted",
+        Body::Vote { .. } => "vote",
+        Body::Voted { .. } => "voted",
+        Body::Append(_) => "append",
+        Body::Ack(_) => "ack",
+    };
+    output.text("what", what);
+    council(output, message.council);
+    output.hex("from", message.from, 16);
     output.number("term", message.term.token());
     match &message.body {
-        Body::PreVote { id } => version(output, *id),
-        Body::PreVoted { granted, id } => {
-            output.flag("granted", *granted);
-            version(output, *id);
+        Body::PreVote { version: it } => version(output, *it),
+        Body::PreVoted { is_granted, stored } => {
+            output.flag("granted", *is_granted);
+            version(output, *stored);
         }
-        Body::Vote { id, transfer } => {
-            output.flag("transfer", *transfer);
-            version(output, *id);
+        Body::Vote { version: it, is_transfer } => {
+            output.flag("transfer", *is_transfer);
+            version(output, *it);
         }
-        Body::Voted { report } => {
-            output.flag("granted", report.is_some());
-            if let Some(report) = report {
-                vote_report(output, report);
-            }
+        Body::Voted { candidate } => output.hex("candidate", *candidate, 16),
+        Body::Append(it) => {
+            beat(output, &it.beat);
+            output.flag("has_committed", it.has_committed);
+            output.flag("leads", it.leads);
+            output.flag("elects", it.elects);
+            mood(output, "dismisses", it.dismisses);
+            it.state.iter().for_each(|it| state(output, it));
         }
-        Body::Append(it) => append(output, it),
-        Body::Ack(ack) => {
-            output.flag("bounded", ack.bounded);
-            output.flag("resigns", ack.resigns);
-            let values = [ack.number, ack.id.term.token(), ack.id.seq];
-            numbers(output, "number id_term id_seq", &values);
+        Body::Ack(it) => {
+            it.beat.iter().for_each(|it| beat(output, it));
+            version(output, it.stored);
+            mood(output, "mood", it.report.mood);
+            output.flag("able", it.report.is_able);
+            output.flag("has_window", it.report.has_window);
+            let standing = match it.report.standing {
+                Standing::Plain => "plain",
+                Standing::Locks => "locks",
+                Standing::Job => "job",
+            };
+            output.text("standing", standing);
         }
     }
 }
 
-fn vote_report(output: &mut Output<'_>, report: &Report) {
-    output.hex("holder", report.holder, 16);
-    let values = [
-        report.term.token(),
-        report.value.hold.as_micros(),
-        report.value.true_ns as u64,
-        report.floor.hold.as_micros(),
-        report.floor.true_ns as u64,
-    ];
-    let keys = "holder_term value_hold_us value_true_ns floor_hold_us floor_true_ns";
-    numbers(output, keys, &values);
+fn council(output: &mut Output<'_>, council: CouncilId) {
+    output.hex("council", council.id, 16);
+    output.number("recoveries", council.recoveries.into());
 }
 
-fn append(output: &mut Output<'_>, append: &Append) {
-    output.flag("stand", append.stand);
-    let values = [
-        append.number,
-        append.id.term.token(),
-        append.id.seq,
-        append.committed.term.token(),
-        append.committed.seq,
-        append.promise.hold.as_micros(),
-        append.promise.true_ns as u64,
-        append.floor.hold.as_micros(),
-        append.floor.true_ns as u64,
-    ];
-    let keys = "number id_term id_seq committed_term committed_seq promise_hold_us \
-                promise_true_ns floor_hold_us floor_true_ns";
-    numbers(output, keys, &values);
-    if let Some(state) = &append.state {
-        replicated_state(output, state);
+fn version(output: &mut Output<'_>, version: Version) {
+    output.display("version", &format_args!("{}.{}", version.term.token(), version.seq));
+}
+
+fn beat(output: &mut Output<'_>, beat: &Beat) {
+    output.number("round", beat.round);
+    output.number("sent_ms", beat.sent_ms);
+    output.number("span_ms", beat.span_ms.into());
+    output.display("true_ns", &beat.true_ns);
+}
+
+fn mood(output: &mut Output<'_>, key: &str, mood: Mood) {
+    match mood {
+        Mood::Stays => {}
+        Mood::Stops => output.text(key, "stops"),
+        Mood::Leaves => output.text(key, "leaves"),
     }
 }
 
-fn version(output: &mut Output<'_>, id: Version) {
-    numbers(output, "id_term id_seq", &[id.term.token(), id.seq]);
+fn constants(output: &mut Output<'_>, it: &Constants) {
+    let values = [it.lease_ms, it.promise_ms, it.drift_ppm, it.heartbeat_ms, it.voters.into()];
+    settings(output, values.map(Some));
+    if let Some(ms) = it.claim_lease_ms {
+        output.number("claim_lease_ms", ms.into());
+    }
 }
 
-fn constants(output: &mut Output<'_>, constants: &Constants) {
-    let values = [
-        constants.lease_ms,
-        constants.promise_ms,
-        constants.drift_ppm,
-        constants.heartbeat_ms,
-        u32::from(constants.voters),
-    ];
-    let keys = "lease_ms longest_promise_ms drift_ppm heartbeat_ms voters";
-    numbers(output, keys, &values.map(u64::from));
+fn settings(output: &mut Output<'_>, values: [Option<u32>; CONSTANTS.len()]) {
+    for (key, value) in CONSTANTS.iter().zip(values) {
+        value.into_iter().for_each(|it| output.number(key, it.into()));
+    }
 }
 
-fn replicated_state(output: &mut Output<'_>, state: &State) {
+fn state(output: &mut Output<'_>, state: &State) {
+    version(output, state.version);
     constants(output, &state.constants);
-    if let Some(release) = &state.release {
-        output.hex("release_holder", release.holder, 16);
-        let told = release.told;
-        let values = [release.term.token(), told.hold.as_micros(), told.true_ns as u64];
-        numbers(output, "release_term release_hold_us release_true_ns", &values);
-    }
-    voters(output, "old", state.configuration.old_set());
-    voters(output, "new", state.configuration.new_set());
-}
-
-#[inline(never)]
-fn voters(output: &mut Output<'_>, set: &str, voters: &Voters) {
-    for voter in voters {
-        output.begin(2);
-        output.text("set", set);
-        output.hex("id", voter.id, 16);
-        output.display("addr", &voter.address);
-    }
-}
-
-/// Writes numbers. `keys` has their names, separated by spaces.
-#[inline(never)]
-fn numbers(output: &mut Output<'_>, keys: &str, values: &[u64]) {
-    for (key, value) in parts(keys, b' ').zip(values) {
-        output.number(key, *value);
+    for (set, voters) in [("old", &state.configuration.old), ("new", &state.configuration.new)] {
+        for voter in voters {
+            output.begin(2);
+            output.text("set", set);
+            output.hex("id", voter.id, 16);
+            output.display("addr", &voter.address);
+        }
     }
 }

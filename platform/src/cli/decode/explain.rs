@@ -2,9 +2,8 @@
 
 use midge::limits::MTU_BYTES;
 use midge::seal::VERSION_SEALED;
-use midge::wire::key_notice::{KeyNotice, Standing};
-use midge::wire::kind::{LOCK_REQUEST, MESSAGE_CONNECT, PRE_VOTE};
-use midge::wire::source_probe::SourceProbe;
+use midge::wire::key_notice::is_notice;
+use midge::wire::kind::{COUNCIL_REQUEST, LOCK_REQUEST, MESSAGE_CONNECT};
 use midge::wire::{
     self, Details, Flaw, Header, LongDetails, Malformed, Rumours, Section, Token, VERSION,
 };
@@ -18,9 +17,8 @@ use crate::text::parts;
 const SECTIONS: &str = "ping ack ping-req nack rumours details hello challenge page-request \
                         page buckets refused";
 
-/// The names of the sections of the council. The first type is [`PRE_VOTE`].
-const COUNCIL: &str = "pre-vote pre-voted vote voted append append-ack beacon ask answer \
-                       change-from inquiry ended claim-check voter-limits predecessor constants";
+/// The names of the sections of the council. The first type is [`COUNCIL_REQUEST`].
+const COUNCIL: &str = "council-request council-note";
 
 /// The names of the sections of locks. The first type is [`LOCK_REQUEST`].
 const LOCKS: &str = "lock-request lock-answer lock-grant lock-page-request lock-page \
@@ -46,8 +44,9 @@ pub(super) fn datagram(
         // The caller has found an error already. Any other error would only follow from that one.
     } else if bytes.len() > MTU_BYTES {
         error = "longer than 1200 bytes";
-    } else if without_header(output, bytes) {
-        if cluster.is_none_or(|name| wire::key_notice::is_of(name, bytes)) {
+    } else if is_notice(bytes) {
+        output.flag("key_notice", true);
+        if cluster.is_none_or(|name| wire::header::is_of(name, bytes)) {
             return "";
         }
         error = OF_OTHER_CLUSTER;
@@ -69,8 +68,7 @@ pub(super) fn datagram(
             header(output, &datagram.header, bytes, cluster.is_none());
             for it in datagram.sections() {
                 section(output, &it);
-                // For a section of locks or messages, `section` writes only the name and the length. The fields follow
-                // here.
+                // For a section of another part than membership, `section` writes only the name and the length.
                 if let Some(of_part) = datagram.part_section(it.kind()) {
                     council::section(output, &of_part);
                 }
@@ -94,44 +92,13 @@ pub(super) fn datagram(
     error
 }
 
-/// Writes the fields of a key notice or a source probe. Returns `false` for any other datagram.
-fn without_header(output: &mut Output<'_>, bytes: &[u8]) -> bool {
-    if let Some(notice) = KeyNotice::read(bytes) {
-        key_notice(output, &notice);
-    } else if let Some(probe) = SourceProbe::read(bytes) {
-        output.token("source_probe", probe.token);
-        output.flag("answer", probe.is_answer);
-    } else {
-        return false;
-    }
-    true
-}
-
-fn key_notice(output: &mut Output<'_>, notice: &KeyNotice) {
-    let standing = match notice.standing {
-        Standing::Nothing => "nothing",
-        Standing::Founder => "founder",
-        Standing::Council => "council",
-        Standing::Leader => "leader",
-    };
-    output.text("key_notice", standing);
-    output.flag("answer", notice.is_answer);
-    if let Some(hash) = notice.filtered {
-        output.number("filtered_id_hash", u64::from(hash.0));
-    }
-    if let Some((source, seconds)) = &notice.relayed {
-        output.display("about", source);
-        output.number("valid_s", u64::from(*seconds));
-    }
-}
-
 /// Writes the name of a section.
 fn kind(output: &mut Output<'_>, kind: u8) {
     let (names, first) = match kind {
-        ..PRE_VOTE => (SECTIONS, 1),
-        PRE_VOTE..LOCK_REQUEST => (COUNCIL, PRE_VOTE),
+        ..LOCK_REQUEST => (SECTIONS, 1),
         LOCK_REQUEST..MESSAGE_CONNECT => (LOCKS, LOCK_REQUEST),
-        MESSAGE_CONNECT.. => (MESSAGES, MESSAGE_CONNECT),
+        MESSAGE_CONNECT..COUNCIL_REQUEST => (MESSAGES, MESSAGE_CONNECT),
+        COUNCIL_REQUEST.. => (COUNCIL, COUNCIL_REQUEST),
     };
     match parts(names, b' ').nth(usize::from(kind).wrapping_sub(usize::from(first))) {
         Some(name) => output.text("section", name),
@@ -208,7 +175,6 @@ fn section(output: &mut Output<'_>, section: &Section<'_>) {
             output.token("echo", refused.echo);
             output.display("reason", &refused.reason);
         }
-        Section::Council(it) => council::section(output, it),
         Section::Unknown(_, bytes) => output.number("bytes", *bytes as u64),
     }
 }
