@@ -7,7 +7,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bootstrap_members(["127.0.0.1", "127.0.0.2", "127.0.0.3"])
         .state_dir(format!("{address}.state"))
         .start()?;
-    agent.while_leader(|lease| println!("the job runs here, with token {}", lease.token()));
-    agent.events().for_each(drop); // waits until the agent ends
+    let job =
+        agent.while_leader(|lease| println!("the job runs here, with token {}", lease.token()));
+    job.wait()?; // until the agent ends; fails if this node can never lead
     Ok(())
 }

@@ -104,6 +104,7 @@
 //! - `files`: reads and replaces small files; `lines`: splits the texts of files and options into words
 //! - `helper`: a process or thread for work that may block
 //! - [`manual`]: the man page and completions, which `make manual` writes
+//! - [`tags`]: changes the tags of this node
 //! - `text`: searches and parses text
 //! - `os`: what the operating system provides, such as random bytes
 
@@ -140,7 +141,7 @@ mod own_descriptors;
 pub mod poll;
 pub mod seeds;
 pub mod socket;
-mod tags;
+pub mod tags;
 mod text;
 #[cfg(test)]
 mod zeroed;
@@ -149,8 +150,8 @@ use std::ffi::{c_char, c_int};
 
 pub use cli::manual;
 pub use embedded::{
-    Acquire, Agent, Answer, AnswerStream, Answers, BroadcastRequest, Broadcasting, Builder, Event,
-    EventStream, Events, Halted, Handler, Job, JobEnd, Lease, Lock, LockError, LockRequest, Lost,
+    Acquire, Agent, Answer, AnswerStream, Answers, BroadcastRequest, Broadcasting, Builder, ClaimCall, ClaimResult, Event,
+    EventStream, Events, Halted, Handler, Job, JobEnd, JobError, Lease, Lock, LockError, LockRequest, Lost,
     Member, MemberAnswer, Message, MessageError, SendRequest, Sending, Shutdown, StartError,
     Starting, TagError, Unanswered,
 };

@@ -153,7 +153,7 @@ impl<const N: usize> Api<'_, N> {
             row(Change, "/v1/join", Page(Self::join), "adds an address or a name to join through"),
             row(Change, "/v1/leave", Pages(Self::leave, Self::resume_leave), "leaves the cluster"),
             row(Change, "/v1/forget", Page(Self::forget), "marks a failed member as left"),
-            row(Change, "/v1/tags", Page(Self::change_tags), "sets or removes a tag of this node"),
+            row(Change, "/v1/tags", Pages(Self::change_tags, Self::resume_hold_tag), "sets or removes a tag of this node"),
             row(Change, "/v1/log", Page(Self::change_log), "sets the level of the log"),
             row(Monitor, "/healthz", Page(Self::health), "whether the agent runs"),
             row(Monitor, "/readyz", Page(Self::readiness), "whether the node has joined"),
@@ -220,6 +220,7 @@ impl<const N: usize> Api<'_, N> {
             Read | Change if matches!(endpoint.path, "/v1/leader" | "/v1/config") => {
                 self.node.cancel(token_in(cursor))
             }
+            Change if endpoint.path == "/v1/tags" => self.abandon_hold_tag(request),
             Ask => self.abandon_list_keys(cursor),
             // A request to `/v1/inbox/ID` answers a message. While the request waits, the node has not accepted the
             // answer yet. So there is no work to stop.

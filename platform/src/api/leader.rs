@@ -58,7 +58,13 @@ impl<const N: usize> Api<'_, N> {
         content: ContentType,
         reply: &mut Reply<'_>,
     ) -> Next {
-        self.answer_leader(request, None, content, reply)
+        // A job asks with `job=1` while it waits. It must not wait for what can never happen.
+        match (read_switch(request, "job"), self.holds.never_leads(self.node.status().own.tags)) {
+            (None, _) => reply.error(StatusCode::BadRequest, content, &"job is 0 or 1"),
+            (Some(true), Some(why)) => reply.error(StatusCode::Conflict, content, &why),
+            _ => return self.answer_leader(request, None, content, reply),
+        }
+        Next::Done
     }
 
     pub(super) fn resume_leader(

@@ -56,6 +56,7 @@ use crate::keys::orders::KeyOrders;
 use crate::locks::Locks;
 use crate::messages::Messages;
 use crate::seeds::Seeds;
+use crate::tags::Holds;
 
 pub use clock::TrueTime;
 pub(crate) use config::CONSTANTS;
@@ -91,6 +92,8 @@ pub struct Api<'a, const N: usize> {
     pub locks: &'a mut Locks,
     /// The messages of the agent's clients.
     pub messages: &'a mut Messages,
+    /// The tags that clients hold.
+    pub holds: &'a mut Holds,
     /// The encryption keys of this node, as operators have chosen them.
     pub(crate) keys: &'a mut KeyOrders,
     /// Facts about the agent, such as its version.

@@ -1,58 +1,55 @@
 //! `POST /v1/tags` and `POST /v1/log`: change the tags and the log level of a running agent.
 
-use midge::ConfigError;
 use midge::limits::TAGS_BYTES;
+use midge::{ConfigError, Instant};
 
-use super::arguments::{refuse, refuse_query};
+use super::arguments::{read_switch, refuse, refuse_query, refuse_with};
+use super::messages::TOO_MANY;
 use super::{Api, members};
-use crate::http::{ArgumentError, ContentType, Reply, Request, StatusCode, TextBuffer, Values};
+use crate::http::{
+    ArgumentError, ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer, Values,
+};
 use crate::logger::find_level;
-use crate::tags::changed_tags;
+use crate::tags::Refusal;
 use crate::text::cut;
 
+/// The answer to a request with `hold=1` never ends.
+const HOLDS: Next = Next::Wait(Cursor { kind: 0, mask: 0, at: 0 }, Instant::FAR_FUTURE);
+
+/// What a request does with a tag.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Action {
+    Set,
+    /// Sets it until the connection closes.
+    Hold,
+    Remove,
+}
+
 impl<const N: usize> Api<'_, N> {
-    /// Sets or removes one tag of this node.
+    /// Sets, holds or removes one tag of this node.
     pub(super) fn change_tags(
         &mut self,
         request: &Request<'_>,
         content: ContentType,
         reply: &mut Reply<'_>,
-    ) {
-        let (mut set_space, mut remove_space) = ([0; TAGS_BYTES], [0; TAGS_BYTES]);
-        let set = request.argument("set", &mut set_space);
-        let remove = request.argument("remove", &mut remove_space);
-        let (tag, is_removed) = match (set, remove) {
-            (Ok(Some(tag)), Ok(None)) if cut(tag, b',').is_some() => {
-                let why = "a tag has no comma; set each tag separately";
-                return refuse(reply, content, StatusCode::BadRequest, ("tag", tag), &why);
-            }
-            (Ok(Some(tag)), Ok(None)) => (tag, false),
-            (Ok(None), Ok(Some(key))) if key.contains(['=', ',']) => {
-                let why = "a key has no = and no comma: to remove a tag, give its key only";
-                return refuse(reply, content, StatusCode::BadRequest, ("tag", key), &why);
-            }
-            (Ok(None), Ok(Some(key))) => (key, true),
-            (Err(ArgumentError::Long), Ok(None)) | (Ok(None), Err(ArgumentError::Long)) => {
-                return reply.error(StatusCode::BadRequest, content, &ConfigError::Tags);
-            }
-            (Err(error @ ArgumentError::Encoding), Ok(None)) => {
-                return reply.error(StatusCode::BadRequest, content, &format_args!("set: {error}"));
-            }
-            (Ok(None), Err(error @ ArgumentError::Encoding)) => {
-                let why = format_args!("remove: {error}");
-                return reply.error(StatusCode::BadRequest, content, &why);
-            }
-            _ => {
-                let why = "one tag at a time: POST /v1/tags?set=KEY=VALUE or ?remove=KEY";
-                return reply.error(StatusCode::BadRequest, content, &why);
-            }
+    ) -> Next {
+        let mut space = [[0; TAGS_BYTES]; 2];
+        let Some((action, tag)) = read_change(request, &mut space, content, reply) else {
+            return Next::Done;
         };
-        if let Err(error) = self.change_tag(tag, is_removed) {
-            let status = match error {
-                ConfigError::Leaving => StatusCode::Conflict,
-                _ => StatusCode::BadRequest,
+        let changed = match action {
+            Action::Hold if !reply.may_wait() => return refuse_with(reply, content, TOO_MANY),
+            Action::Hold => self.holds.hold(self.node, self.now, tag),
+            _ => self.holds.change(self.node, self.now, tag, action == Action::Remove),
+        };
+        if let Err(refusal) = changed {
+            let status = match refusal {
+                Refusal::Node(ConfigError::Tags) => StatusCode::BadRequest,
+                Refusal::TooManyHolders => StatusCode::Busy,
+                _ => StatusCode::Conflict,
             };
-            return refuse(reply, content, status, ("tag", tag), &error);
+            refuse(reply, content, status, ("tag", tag), &refusal);
+            return Next::Done;
         }
         let tags = self.node.status().own.tags;
         let write =
@@ -60,17 +57,23 @@ impl<const N: usize> Api<'_, N> {
         let templates = "tags: !a\n|{\"tags\":!a,\"trouble\":null}\n";
         let values = Values { write: &write, ..Values::NONE };
         reply.answer(StatusCode::Ok, content, templates, &values);
+        if action == Action::Hold { HOLDS } else { Next::Done }
     }
 
-    /// Sets or removes a tag. Removing a tag that the node does not have is no error.
-    pub(crate) fn change_tag(&mut self, tag: &str, is_removed: bool) -> Result<(), ConfigError> {
-        if tag.is_empty() && !is_removed {
-            // On a node without tags, `set_tags` would accept an empty tag, because the new list would be empty, too.
-            return Err(ConfigError::Tags);
+    pub(super) fn resume_hold_tag(
+        &mut self,
+        _: &Request<'_>,
+        _: Cursor,
+        _: &mut Reply<'_>,
+    ) -> Next {
+        HOLDS
+    }
+
+    /// The connection of a request with `hold=1` has ended.
+    pub(super) fn abandon_hold_tag(&mut self, request: &Request<'_>) {
+        if let Ok(Some(tag)) = request.argument("set", &mut [0; TAGS_BYTES]) {
+            self.holds.release(self.node, self.now, tag);
         }
-        let present = self.node.status().own.tags;
-        let tags = changed_tags(present, tag, is_removed);
-        self.node.set_tags(self.now, &tags.ok_or(ConfigError::Tags)?)
     }
 
     /// Sets the log level of the agent.
@@ -91,4 +94,47 @@ impl<const N: usize> Api<'_, N> {
         let templates = "level: $a\n|{\"level\":$a}\n";
         reply.answer(StatusCode::Ok, content, templates, &values);
     }
+}
+
+/// Returns what to do, and the tag or its key. If the arguments are wrong, writes the error and returns `None`.
+fn read_change<'s>(
+    request: &Request<'_>,
+    [set_space, remove_space]: &'s mut [[u8; TAGS_BYTES]; 2],
+    content: ContentType,
+    reply: &mut Reply<'_>,
+) -> Option<(Action, &'s str)> {
+    let status = StatusCode::BadRequest;
+    let holds = read_switch(request, "hold");
+    match (request.argument("set", set_space), request.argument("remove", remove_space)) {
+        _ if holds.is_none() => reply.error(status, content, &"hold is 0 or 1"),
+        (Ok(Some(tag)), Ok(None)) if cut(tag, b',').is_some() => {
+            let why = "a tag has no comma; set each tag separately";
+            refuse(reply, content, status, ("tag", tag), &why);
+        }
+        (Ok(Some(tag)), Ok(None)) => {
+            return Some((if holds == Some(true) { Action::Hold } else { Action::Set }, tag));
+        }
+        (Ok(None), Ok(Some(_))) if holds == Some(true) => {
+            reply.error(status, content, &"hold=1 goes with set, not with remove");
+        }
+        (Ok(None), Ok(Some(key))) if key.contains(['=', ',']) => {
+            let why = "a key has no = and no comma: to remove a tag, give its key only";
+            refuse(reply, content, status, ("tag", key), &why);
+        }
+        (Ok(None), Ok(Some(key))) => return Some((Action::Remove, key)),
+        (Err(ArgumentError::Long), Ok(None)) | (Ok(None), Err(ArgumentError::Long)) => {
+            reply.error(status, content, &ConfigError::Tags);
+        }
+        (Err(error @ ArgumentError::Encoding), Ok(None)) => {
+            reply.error(status, content, &format_args!("set: {error}"));
+        }
+        (Ok(None), Err(error @ ArgumentError::Encoding)) => {
+            reply.error(status, content, &format_args!("remove: {error}"));
+        }
+        _ => {
+            let why = "one tag at a time: POST /v1/tags?set=KEY=VALUE or ?remove=KEY";
+            reply.error(status, content, &why);
+        }
+    }
+    None
 }

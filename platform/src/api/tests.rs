@@ -55,6 +55,7 @@ pub(crate) struct Cluster {
     seeds: Box<Seeds>,
     locks: Vec<Box<Locks>>,
     messages: Vec<Box<Messages>>,
+    holds: Holds,
     keys: KeyOrders,
     events: Box<Events>,
     time: TrueTime<'static>,
@@ -107,7 +108,7 @@ fn address(at: usize) -> Address {
 
 impl Cluster {
     pub(crate) fn api(&mut self) -> Api<'_, 64> {
-        let Self { nodes, seeds, locks, messages, keys, events, time, .. } = self;
+        let Self { nodes, seeds, locks, messages, holds, keys, events, time, .. } = self;
         let Self { counters, voting, ready, now, .. } = self;
         let (node, locks, about) = (&mut *nodes[0], &mut *locks[0], &ABOUT);
         let messages = &mut *messages[0];
@@ -117,6 +118,7 @@ impl Cluster {
             seeds,
             locks,
             messages,
+            holds,
             keys,
             about,
             events,
@@ -171,6 +173,7 @@ impl Cluster {
             seeds,
             locks,
             messages,
+            holds: Holds::new(true),
             keys: KeyOrders::new(None, helper::fork, Token(0)),
             events,
             time,

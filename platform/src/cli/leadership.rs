@@ -10,10 +10,12 @@ use midge::node::requests::TIMEOUT as QUORUM_TIMEOUT;
 use midge::{Duration, Instant};
 
 use super::client::{REQUEST_BYTES, contains, start_request};
+use super::job_tag::JobTag;
 use super::pending_request::{ANSWER_TIMEOUT, Requests};
 use super::response::{error_text, find_after, number_after, text_at};
 use crate::http::PAGE_BYTES;
 use crate::job::{Answer, Certificate, Lease, Moment, Silence};
+use crate::os;
 use crate::socket::SocketPath;
 
 /// How often the agent is asked while this node does not lead.
@@ -39,7 +41,7 @@ const NOT_CONFIRMED: &str =
 /// The question in the pending request. If no request is pending, the question in the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Topic {
-    /// Whether this node leads now.
+    /// Whether this node leads now, and whether it ever can.
     Leader,
     /// Whether a quorum confirms that. The machine may have been paused, while its clocks stood still.
     Confirmation,
@@ -63,6 +65,7 @@ pub(super) struct Leadership {
     /// These requests may wait for other nodes, so they must not hold up the others, which show a disruption. They ask
     /// for the length of a lease while the command runs, and for a successor while it ends.
     slow: Requests,
+    job_tag: JobTag,
     /// The number of disruptions in the last answer.
     disruptions: u64,
     /// That number has risen since the last certificate.
@@ -87,6 +90,7 @@ impl Leadership {
             requests: Requests::new(path),
             topic: Topic::Leader,
             slow: Requests::new(path),
+            job_tag: JobTag::new(path, os::now()),
             disruptions: 0,
             is_disrupted: false,
             is_confirmed: false,
@@ -105,7 +109,8 @@ impl Leadership {
         match self.topic {
             Topic::CouncilAge => request.push(b"status"),
             Topic::LeaseLength => request.push(b"config"),
-            Topic::Leader | Topic::StillLeader | Topic::Disruptions => request.push(b"leader"),
+            Topic::Leader => request.push(b"leader?job=1"),
+            Topic::StillLeader | Topic::Disruptions => request.push(b"leader"),
             Topic::Confirmation => request.push(b"leader?confirm=1"),
             Topic::LeadsFor(ms) => {
                 request.push(b"leader?for=");
@@ -304,7 +309,11 @@ impl Lease for Leadership {
         let mut space = [0; PAGE_BYTES];
         if let Some(received) = self.requests.receive(now, &mut space) {
             if received.status != 200 {
+                let never_leads = received.status == 409 && self.topic == Topic::Leader;
                 self.handle_refusal(received.body);
+                if never_leads {
+                    return Some(Answer::Refused);
+                }
             } else if let Some(answer) = self.handle_answer(received.body, received.sent_at, now) {
                 return Some(answer);
             }
@@ -326,6 +335,14 @@ impl Lease for Leadership {
 
     fn silence(&self) -> Option<Silence> {
         self.requests.silence
+    }
+
+    fn show_job(&mut self, now: Instant) -> Instant {
+        self.job_tag.keep(now)
+    }
+
+    fn enter_guard(&mut self) {
+        self.job_tag.close();
     }
 
     /// The council may be new, and replace one that was lost just before its founding. No voter knows the client

@@ -283,7 +283,7 @@ impl LeasedCommand {
                 os::exit(WAIT_TIMED_OUT);
             }
             let sources = [Some(wrapper.signals.as_fd()), lease.source(), None];
-            wait(&wrapper.alarm, until, lease.poll_timeout(), sources);
+            wait(&wrapper.alarm, until, lease.show_job(now).min(lease.poll_timeout()), sources);
         }
     }
 
@@ -325,7 +325,8 @@ impl LeasedCommand {
     ) -> Option<(u64, Certificate)> {
         while os::now() < start_at {
             let sources = [Some(self.wrapper.signals.as_fd()), lease.source(), None];
-            wait(&self.wrapper.alarm, start_at, lease.poll_timeout(), sources);
+            let next = lease.show_job(os::now()).min(lease.poll_timeout());
+            wait(&self.wrapper.alarm, start_at, next, sources);
             self.handle_signals(lease);
             let now = os::now();
             match lease.poll(now) {

@@ -15,6 +15,7 @@ mod environment;
 mod failure;
 mod help;
 mod inbox;
+mod job_tag;
 mod key;
 mod lead;
 mod leadership;

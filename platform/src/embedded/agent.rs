@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use midge::config::validate_tags;
 use midge::message::Kind;
 
 use super::builder::Builder;
@@ -16,7 +15,6 @@ use super::member::{Member, tag_text};
 use super::request::{BroadcastRequest, SendRequest};
 use super::shared::{Ending, Shared, TagChange};
 use super::shutdown::Shutdown;
-use crate::tags::changed_tags;
 
 /// A running agent: the same as `midge agent`, in a thread of this process.
 ///
@@ -76,6 +74,13 @@ impl Agent {
     ///
     /// A job that panics runs again after a second if this node still leads. If the lease ends before the job returns,
     /// the job runs again when this node gets a new lease, even if no other node has led in the meantime.
+    ///
+    /// When the job has waited or run for 2 s, this node gets the tag `leader-job=yes`. If the leader has no such job,
+    /// the leadership then moves to a node that has one.
+    ///
+    /// A node without a [`state_dir`](Builder::state_dir), or with the tag `voter=never`, can never lead. There the job
+    /// ends at once, and [`Job::check`] and [`Job::wait`] return the reason. The reason also goes to the log, or to
+    /// stderr if the program logs nothing.
     ///
     /// In an async program, the job can use the `block_on` of the runtime, and `.await` [`Lease::lost`].
     ///
@@ -169,8 +174,7 @@ impl Agent {
     fn change_tag(&self, change: TagChange) -> Result<(), TagError> {
         let state = self.0.state().filter(|state| state.ending.is_none() && state.ended.is_none());
         let mut state = state.ok_or(TagError::Ended)?;
-        let tags = changed_tags(&state.tags, &change.tag, change.is_removed, state.keeps_vote);
-        let tags = tags.filter(|tags| validate_tags(tags).is_ok()).ok_or(TagError::Invalid)?;
+        let tags = state.holds.check(&state.tags, &change.tag, change.is_removed)?;
         state.tags = tags.as_str().into();
         state.tag_changes.push(change);
         drop(state);
@@ -178,8 +182,7 @@ impl Agent {
         Ok(())
     }
 
-    /// Leaves the cluster. A voter first waits until the leader has replaced it. It waits for at most 3 minutes, or for
-    /// a lease and 25 s if that is longer.
+    /// Leaves the cluster. A voter first hands over its vote. That takes about a second, and 30 s at most.
     pub fn leave(&self) -> Shutdown {
         Shutdown::new(&self.0, Ending::Leave)
     }

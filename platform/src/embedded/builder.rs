@@ -2,13 +2,15 @@
 
 use std::future::IntoFuture;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::agent::Agent;
+use super::claim_store::{ClaimCall, ClaimResult, Function};
 use super::error::StartError;
 use super::member::tag_text;
 use super::starting::Starting;
-use crate::agent::{KEY_FUNCTIONS, KeyFunctions, Serve, Settings, serve_clients};
+use crate::agent::{Bootstrap, KEY_FUNCTIONS, KeyFunctions, Serve, Settings, serve_clients};
 use crate::cli::{ON, OPTIONS, Value, check_agent, check_api, check_cluster};
 use crate::os::Strings;
 use crate::seeds::Seeds;
@@ -18,7 +20,8 @@ use crate::seeds::Seeds;
 ///
 /// - Without [`api`](Self::api), there is no socket for `midge status` and other commands.
 /// - Nothing is read from the environment.
-/// - No option runs a command. The program gets events instead.
+/// - No option runs a command. The program gets events instead, and gives its claim store as a
+///   [function](Self::claim_store).
 /// - The log goes to the logger of the program, through the crate `log`. The agent waits while the logger writes.
 #[derive(Clone, Debug, Default)]
 #[must_use = "call `start`, or `.await` it"]
@@ -31,6 +34,7 @@ pub(super) struct Given {
     /// See [`ApiSettings::serve`](crate::agent::ApiSettings::serve).
     serve: Option<Serve>,
     key_functions: Option<&'static KeyFunctions>,
+    pub(super) claim_store: Option<Function>,
 }
 
 impl Builder {
@@ -88,8 +92,8 @@ impl Builder {
         self.with("tag", tag_text(key, value))
     }
 
-    /// The directory in which this node remembers members, its id and its vote. Without one, a node that restarts is a
-    /// new node.
+    /// The directory in which this node remembers members, its id and its vote. Without one, a node never votes or
+    /// leads, and is a new node after a restart.
     pub fn state_dir(self, path: impl Into<String>) -> Self {
         self.with("state-dir", path)
     }
@@ -104,6 +108,48 @@ impl Builder {
     /// [`state_dir`](Self::state_dir).
     pub fn bootstrap_members<T: ToString>(self, hosts: impl IntoIterator<Item = T>) -> Self {
         self.with_all("bootstrap-members", hosts)
+    }
+
+    /// Lets the nodes found a council through one entry in an outside store, such as a row in a database. When most
+    /// voters are lost, the others found a new council by themselves. This takes the place of `--bootstrap-cmd`. All
+    /// nodes that may vote need the same store, and a [`state_dir`](Self::state_dir).
+    ///
+    /// The function makes a [`ClaimCall`], and returns the entry that the store has afterwards. It runs in a thread of
+    /// its own, and may block. If it fails, panics or takes more than half the
+    /// [`claim_lease`](Self::claim_lease) or 30 s, the agent logs that, and soon calls it again, even while the earlier
+    /// call still runs. While 64 calls have not returned, all further calls fail.
+    ///
+    /// ```
+    /// use std::sync::Mutex;
+    ///
+    /// use midge_agent::{Agent, ClaimCall};
+    ///
+    /// static ENTRY: Mutex<Option<String>> = Mutex::new(None); // a real store is outside of the nodes
+    ///
+    /// let builder = Agent::builder("web-1").state_dir("/var/lib/shop").claim_store(|call| {
+    ///     let mut entry = ENTRY.lock().map_err(|error| error.to_string())?;
+    ///     if let ClaimCall::Swap { old, new } = call
+    ///         && (entry.is_none() || *entry == old)
+    ///     {
+    ///         *entry = Some(new);
+    ///     }
+    ///     Ok(entry.clone())
+    /// });
+    /// ```
+    pub fn claim_store(
+        mut self,
+        function: impl Fn(ClaimCall) -> ClaimResult + Send + Sync + 'static,
+    ) -> Self {
+        self.0.claim_store = Some(Function(Arc::new(function)));
+        self
+    }
+
+    /// How long a reading of the [claim store](Self::claim_store) lets a node lead, in a council that this node founds:
+    /// 3 s to 1 h. The default is 60 s. After the loss of most voters, there is no leader for this time and about 15 s.
+    /// A store that is down for two thirds of this time stops the leader. With zero, a reading lasts for ever, and only
+    /// `midge recover` replaces lost voters.
+    pub fn claim_lease(self, lease: Duration) -> Self {
+        self.with("claim-lease", lease.as_millis().to_string())
     }
 
     /// How often this node probes another member. All nodes of a cluster need the same period. The default is 1 s.
@@ -175,8 +221,8 @@ impl Builder {
         self.with("keep-vote", ON)
     }
 
-    /// How long a member has to be alive before it can become a voter. Only the leader uses this option. The default is
-    /// 30 s.
+    /// How long a member has to be alive before it can replace a healthy voter. Only the leader uses this option. The
+    /// default is 30 s.
     pub fn eligible_after(self, time: Duration) -> Self {
         self.with("eligible-after", time.as_millis().to_string())
     }
@@ -257,6 +303,20 @@ impl Given {
             } else if let Some(value) = self.last(name) {
                 set(&mut settings, seeds, &value)?;
             }
+        }
+        if self.claim_store.is_some() {
+            let why = if settings.council.bootstrap != Bootstrap::No {
+                Some("a second way to found a cluster; do not call bootstrap or bootstrap_members")
+            } else {
+                settings
+                    .state_dir
+                    .is_none()
+                    .then_some("add state_dir, where this node stores its vote")
+            };
+            if let Some(why) = why {
+                return Err(StartError::Option(format!("claim_store: {why}")));
+            }
+            settings.council.bootstrap = Bootstrap::FoundingClaim;
         }
         check_agent(&mut settings, seeds)?;
         Ok(settings)

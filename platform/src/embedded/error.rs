@@ -7,6 +7,7 @@ use midge::ConfigError;
 
 use crate::agent;
 use crate::cli::OptionError;
+use crate::tags::{NeverLeads, Refusal};
 
 /// Why the agent has not started. Nothing of it remains in the process, so the program can start another agent.
 ///
@@ -87,6 +88,10 @@ impl Error for Halted {}
 pub enum TagError {
     /// The key or the value has forbidden characters, or all tags together are too long.
     Invalid,
+    /// A client of the API holds the tag with this key, or a job of [`while_leader`](super::Agent::while_leader) does.
+    Held,
+    /// The node has no state directory, so it has to keep the tag `voter=never`.
+    NoStateDir,
     /// The agent is ending or has ended.
     Ended,
 }
@@ -95,12 +100,44 @@ impl fmt::Display for TagError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Invalid => ConfigError::Tags.fmt(f),
+            Self::Held => Refusal::Held.fmt(f),
+            Self::NoStateDir => Refusal::NoStateDir.fmt(f),
             Self::Ended => f.write_str(ENDED),
         }
     }
 }
 
 impl Error for TagError {}
+
+impl From<Refusal> for TagError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::Held => Self::Held,
+            Refusal::NoStateDir => Self::NoStateDir,
+            Refusal::Node(_) | Refusal::Lasting | Refusal::TooManyHolders => Self::Invalid,
+        }
+    }
+}
+
+/// A job for the leader has ended, because this node can never lead: it has no
+/// [`state_dir`](super::Builder::state_dir), or it has the tag `voter=never`. The text says which, and what to do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct JobError(pub(super) NeverLeads);
+
+impl fmt::Display for JobError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// A program whose `main` returns this error prints this form, so it has the whole text.
+impl fmt::Debug for JobError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "JobError(\"{self}\")")
+    }
+}
+
+impl Error for JobError {}
 
 /// Why a program did not get a lock.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -153,7 +190,7 @@ pub enum MessageError {
     NoHandler(String),
     /// A handler has got the message, and has failed.
     HandlerFailed(String),
-    /// The receiver does not support messages: it is an old version, or a `midge-mini`.
+    /// The receiver does not support messages: it is a `midge-mini`, for example.
     TooOld(String),
     /// No live member has the tags that the broadcast asks for.
     NoMember(String),

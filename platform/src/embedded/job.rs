@@ -1,17 +1,23 @@
 //! A job that runs while this node leads.
 
 use std::future::Future;
+use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use log::Level;
+
+use super::error::JobError;
 use super::lease::{Lease, leader_token};
 use super::shared::{Shared, State};
 use super::waiting::Waiting;
+use crate::logger::say;
+use crate::os;
 
 const PANIC_PAUSE: Duration = Duration::from_secs(1);
 
@@ -24,6 +30,9 @@ pub struct Job(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     shared: Arc<Shared>,
+    /// The number of the job in [`State::jobs`].
+    number: u64,
+    error: OnceLock<JobError>,
     is_cancelled: AtomicBool,
     has_ended: AtomicBool,
 }
@@ -44,7 +53,25 @@ impl Inner {
 
     /// Whether the job must not begin again.
     fn is_over(&self, state: &State) -> bool {
-        state.ended.is_some() || self.is_cancelled.load(Ordering::Relaxed)
+        state.ended.is_some() || self.is_cancelled.load(Ordering::Relaxed) || self.has_failed(state)
+    }
+
+    /// Lets the job fail for good if this node can never lead.
+    fn has_failed(&self, state: &State) -> bool {
+        if let Some(why) = state.holds.never_leads(&state.tags) {
+            self.error.get_or_init(|| JobError(why));
+        }
+        self.error.get().is_some()
+    }
+
+    /// A program that drops its [`Job`] would not learn in any other way why the job never runs.
+    fn report_failure(&self) {
+        let Some(error) = self.error.get() else { return };
+        if log::max_level() >= Level::Error {
+            say(Level::Error, format_args!("job=failed note=\"{error}\""));
+        } else {
+            let _ = writeln!(io::stderr(), "midge: while_leader: {error}");
+        }
     }
 
     /// Runs the job once in each leadership. If the job panics, or its lease ends before the job returns, the job runs
@@ -53,14 +80,14 @@ impl Inner {
         let shared = &self.shared;
         let mut last_token = 0;
         loop {
-            // The agent's loop updates `State::claim` only after a first call of `Lease::now`.
+            // The agent's loop updates `State::lease` only after a first call of `Lease::now`.
             let _ = Lease::now(shared);
             let next = shared.wait(None, |state| {
                 if self.is_over(state) {
                     return Some(None);
                 }
                 let token = leader_token(state).filter(|token| *token != last_token)?;
-                Some(Some((token, state.claim.beginnings)))
+                Some(Some((token, state.lease.beginnings)))
             });
             let Some(Some((token, beginning))) = next else { return };
             let Some(lease) = Lease::now(shared).filter(|lease| lease.token() == token) else {
@@ -70,7 +97,7 @@ impl Inner {
                 // If the lease ended before the job returned, the job may have stopped early. So it runs again if this
                 // node gets another lease in the same leadership.
                 let has_kept_lease = |state: &State| {
-                    leader_token(state).is_some() && state.claim.beginnings == beginning
+                    leader_token(state).is_some() && state.lease.beginnings == beginning
                 };
                 if shared.state().is_some_and(|state| has_kept_lease(&state)) {
                     last_token = token;
@@ -89,19 +116,49 @@ struct Ended(Arc<Inner>);
 
 impl Drop for Ended {
     fn drop(&mut self) {
-        self.0.set(&self.0.has_ended);
+        let Self(job) = self;
+        if let Some(mut state) = job.shared.state() {
+            state.jobs.remove(job.number);
+            job.shared.wake_loop();
+        }
+        job.report_failure();
+        job.set(&job.has_ended);
     }
 }
 
 impl Job {
     pub(super) fn start(shared: Arc<Shared>, job: impl FnMut(&Lease) + Send + 'static) -> Self {
         let (is_cancelled, has_ended) = (AtomicBool::new(false), AtomicBool::new(false));
-        let inner = Arc::new(Inner { shared, is_cancelled, has_ended });
+        let number = shared.state().map_or(0, |mut state| state.jobs.add(os::now()));
+        let error = OnceLock::new();
+        let inner = Arc::new(Inner { shared, number, error, is_cancelled, has_ended });
+        if let Some(state) = inner.shared.state() {
+            // The caller can check the job before its thread has run.
+            inner.has_failed(&state);
+            inner.shared.wake_loop();
+        }
         let ended = Ended(Arc::clone(&inner));
         let thread = thread::Builder::new().name("midge-job".into());
         let spawned = thread.spawn(move || ended.0.run(job));
         spawned.expect("the system has room for a thread");
         Self(inner)
+    }
+
+    /// Says at once whether the job has failed.
+    ///
+    /// # Errors
+    /// This node can never lead. The job does not run again.
+    pub fn check(&self) -> Result<(), JobError> {
+        self.0.error.get().map_or(Ok(()), |error| Err(*error))
+    }
+
+    /// Waits until the job has failed, or until the agent and the last run have ended.
+    ///
+    /// # Errors
+    /// This node can never lead.
+    pub fn wait(self) -> Result<(), JobError> {
+        self.0.shared.wait(None, |_| self.0.find_end());
+        self.check()
     }
 
     /// Cancels the job: no further run begins. If a run has begun, it goes on until the job returns.

@@ -25,13 +25,13 @@ impl Lease {
     /// The present lease, if this node leads.
     pub(super) fn now(shared: &Arc<Shared>) -> Option<Self> {
         let mut state = shared.state()?;
-        if !state.claim.is_wanted {
-            state.claim.is_wanted = true;
+        if !state.lease.is_wanted {
+            state.lease.is_wanted = true;
             shared.wake_loop();
         }
         drop(state);
         let token = shared.wait(Some(Instant::now() + ANSWER_TIMEOUT), |state| {
-            (state.claim.is_known || state.ended.is_some()).then(|| leader_token(state))
+            (state.lease.is_known || state.ended.is_some()).then(|| leader_token(state))
         });
         Some(Self { shared: Arc::clone(shared), token: token.flatten()? })
     }
@@ -75,6 +75,6 @@ impl Lease {
 
 /// The token of this node, if it leads.
 pub(super) fn leader_token(state: &State) -> Option<u64> {
-    let token = state.claim.held.token;
+    let token = state.lease.held.token;
     (state.time_left(Holding::Leadership(token)) > Duration::ZERO).then_some(token)
 }

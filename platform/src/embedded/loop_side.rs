@@ -4,24 +4,37 @@
 use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 
-use midge::council::Role;
-use midge::{Address, Duration, Instant, Validity};
+use log::Level;
+use midge::council::{JOB_TAG, Role};
+use midge::{Address, Duration, Instant, Node, Validity};
 
+use super::claim_store::{ClaimStore, Function};
 use super::error::LockError;
 use super::loop_messages::{Listening, follow_calls, send_reactions};
 use super::member::{Event, Member};
 use super::shared::{Certainty, Ending, LockState, Shared, State};
 use super::thread::start_helper;
-use crate::agent::{CAPACITY, Embedder};
+use crate::agent::{CAPACITY, ClaimAnswers, Embedder};
 use crate::api::events::{EventRecord, Events, Kind};
 use crate::api::{Api, Progress};
 use crate::helper;
 use crate::http::StatusCode;
 use crate::locks::{ConnectionId, Wanted};
+use crate::logger::say;
 use crate::monotonic::now_and_slept;
+use crate::tags::{JOB_TAG_DELAY, Refusal};
 
 /// How often the loop checks a lock that the program holds. The lease of a lock lasts 5 s.
 const LOCK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Whether the program holds [`JOB_TAG`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum JobTag {
+    Unwanted,
+    Held,
+    /// The log has the reason. The loop tries again whenever it serves, because the other tags may have changed.
+    Refused(Refusal),
+}
 
 pub(super) struct LoopSide {
     shared: Arc<Shared>,
@@ -29,6 +42,8 @@ pub(super) struct LoopSide {
     leaves_on_sigterm: bool,
     is_ending: bool,
     listening: Listening,
+    job_tag: JobTag,
+    claim_store: Option<ClaimStore>,
     /// The node's address at the last call of `follow_events`. The agent may change the address.
     own: Address,
     /// The number of the next event that the loop reads from the API. In [`State`], the events have other numbers.
@@ -40,12 +55,18 @@ pub(super) struct LoopSide {
 }
 
 impl LoopSide {
-    pub(super) fn new(shared: Arc<Shared>, leaves_on_sigterm: bool) -> Self {
+    pub(super) fn new(
+        shared: Arc<Shared>,
+        leaves_on_sigterm: bool,
+        claim_store: Option<Function>,
+    ) -> Self {
         Self {
             shared,
             leaves_on_sigterm,
             is_ending: false,
             listening: Listening::default(),
+            job_tag: JobTag::Unwanted,
+            claim_store: claim_store.map(ClaimStore::new),
             own: Address::NONE,
             next: 1,
             lost: 0,
@@ -97,11 +118,13 @@ impl LoopSide {
     /// Changes the tags of this node as the program wants. Clients of the API may have changed tags, too. The agent has
     /// no event for new tags of its own node, so this function adds an event for the program. Returns whether it has
     /// added one.
-    fn change_tags(api: &mut Api<'_, CAPACITY>, state: &mut State) -> bool {
+    fn change_tags(&mut self, api: &mut Api<'_, CAPACITY>, state: &mut State) -> bool {
         for change in std::mem::take(&mut state.tag_changes) {
-            // This fails only if the node is leaving, or if a client of the API has just taken the room for this tag.
-            let _ = api.change_tag(&change.tag, change.is_removed);
+            // This fails only if the node is leaving, or if a client of the API has just taken this tag or its room.
+            let _ = api.holds.change(api.node, api.now, &change.tag, change.is_removed);
         }
+        self.show_jobs(api, state);
+        state.holds.clone_from(api.holds);
         let own = api.node.status().own;
         if state.tags != own.tags {
             state.tags = own.tags.into();
@@ -115,26 +138,45 @@ impl LoopSide {
         is_news
     }
 
+    /// Holds [`JOB_TAG`] while the program has a job that is old enough.
+    fn show_jobs(&mut self, api: &mut Api<'_, CAPACITY>, state: &State) {
+        let due = state.jobs.first().map_or(Instant::FAR_FUTURE, |start| *start + JOB_TAG_DELAY);
+        if api.now < due {
+            self.due = self.due.min(due);
+            if std::mem::replace(&mut self.job_tag, JobTag::Unwanted) == JobTag::Held {
+                api.holds.release(api.node, api.now, JOB_TAG);
+            }
+        } else if self.job_tag != JobTag::Held && !api.node.is_shutting_down() {
+            let result = api.holds.hold(api.node, api.now, JOB_TAG);
+            let next = result.map_or_else(JobTag::Refused, |()| JobTag::Held);
+            if let (Err(why), true) = (result, next != self.job_tag) {
+                let note = "the leadership does not move to the job of this node";
+                say(Level::Warn, format_args!("note=\"{note}: tag '{JOB_TAG}': {why}\""));
+            }
+            self.job_tag = next;
+        }
+    }
+
     /// Grants or renews the program's client lease, if the program wants one and this node leads. Returns whether the
     /// threads that wait for a change of the leadership have to wake.
-    fn renew_claim(&mut self, api: &mut Api<'_, CAPACITY>, state: &mut State) -> bool {
-        if !state.claim.is_wanted {
+    fn renew_lease(&mut self, api: &mut Api<'_, CAPACITY>, state: &mut State) -> bool {
+        if !state.lease.is_wanted {
             return false;
         }
-        let before = state.claim.held;
-        let was_known = std::mem::replace(&mut state.claim.is_known, true);
+        let before = state.lease.held;
+        let was_known = std::mem::replace(&mut state.lease.is_known, true);
         let leadership = api.leadership();
         if !matches!(leadership.valid, Validity::Yes(_)) || api.node.is_shutting_down() {
             // A late acknowledgement can make the lease of a leader valid again. No event reports this, so the loop
             // soon checks the lease again.
-            if api.node.council().role() == Role::Leader {
-                let lease = api.node.council().record().state.constants.lease();
+            if api.node.kernel().role() == Role::Leader {
+                let lease = api.node.kernel().constants().lease();
                 self.due = self.due.min(api.now + lease.scale(1, 4));
             }
-            state.claim.held = Certainty::NONE;
+            state.lease.held = Certainty::NONE;
             return !was_known || before != Certainty::NONE;
         }
-        let lease_ms = api.node.council().record().state.constants.lease_ms;
+        let lease_ms = api.node.kernel().constants().lease_ms;
         let pause = Duration::from_millis((lease_ms / 4).into());
         let token = leadership.term.token();
         // The program counts the client lease from `now`, and the core from a later reading of the clock. So the lease
@@ -149,12 +191,12 @@ impl LoopSide {
         for for_ms in [lease_ms * 5 / 8, lease_ms / 2, lease_ms * 3 / 8] {
             if api.node.grant_client_lease(clocks.mono, clocks.window, for_ms).is_some() {
                 let until = now + Duration::from_millis(for_ms.into());
-                begins = state.claim.hold(Certainty { token, until, slept_ns });
+                begins = state.lease.hold(Certainty { token, until, slept_ns });
                 break;
             }
         }
         self.due = self.due.min(now + pause);
-        let held = &mut state.claim.held;
+        let held = &mut state.lease.held;
         let mut ends = false;
         if held.left() > core::time::Duration::ZERO {
             // When the client lease ends, the loop has to wake the threads that wait for the loss of the leadership.
@@ -271,7 +313,27 @@ impl Embedder for LoopSide {
     }
 
     fn poll_timeout(&self) -> Instant {
-        self.due
+        self.claim_store.as_ref().map_or(self.due, |store| store.poll_timeout().min(self.due))
+    }
+
+    fn call_claim_store(
+        &mut self,
+        now: Instant,
+        node: &mut Node<CAPACITY>,
+        claim: &mut ClaimAnswers,
+    ) {
+        let Some(store) = &mut self.claim_store else { return };
+        match store.run(now, node, &self.shared) {
+            Some(Ok(entry)) => claim.handle(now, node, Ok(&entry)),
+            Some(Err(why)) => claim.handle(now, node, Err(&why)),
+            None => {}
+        }
+    }
+
+    fn forget_claim_call(&mut self) {
+        if let Some(store) = &mut self.claim_store {
+            store.forget_call();
+        }
     }
 
     fn serve(&mut self, api: &mut Api<'_, CAPACITY>) {
@@ -282,8 +344,8 @@ impl Embedder for LoopSide {
         let shared = Arc::clone(&self.shared);
         let mut state = shared.lock();
         let mut has_changed = self.follow_events(api, &mut state);
-        has_changed |= Self::change_tags(api, &mut state);
-        has_changed |= self.renew_claim(api, &mut state);
+        has_changed |= self.change_tags(api, &mut state);
+        has_changed |= self.renew_lease(api, &mut state);
         has_changed |= self.follow_locks(api, &mut state);
         has_changed |= follow_calls(api, &mut state);
         self.due = self.due.min(send_reactions(api, &mut state));

@@ -4,6 +4,7 @@
 //! [`shared::Shared`]. When one of them has changed this data, it wakes the other one.
 //!
 //! - [`builder`]: the options
+//! - [`claim_store`]: calls the program's function for the claim
 //! - [`error`]: the errors
 //! - [`thread`]: the thread of the loop, and threads for work that may block
 //! - [`shared`], [`numbered`]: the shared data
@@ -13,6 +14,7 @@
 
 mod agent;
 mod builder;
+mod claim_store;
 mod error;
 mod events;
 mod handler;
@@ -33,7 +35,8 @@ mod waiting;
 
 pub use agent::Agent;
 pub use builder::Builder;
-pub use error::{Halted, LockError, MessageError, StartError, TagError};
+pub use claim_store::{ClaimCall, ClaimResult};
+pub use error::{Halted, JobError, LockError, MessageError, StartError, TagError};
 pub use events::{EventStream, Events};
 pub use handler::{Handler, Message, Unanswered};
 pub use job::{Job, JobEnd};

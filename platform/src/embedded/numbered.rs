@@ -21,6 +21,10 @@ impl<T> Numbered<T> {
         self.last
     }
 
+    pub(super) fn first(&self) -> Option<&T> {
+        self.values.first().map(|(_, value)| value)
+    }
+
     pub(super) fn get(&self, number: u64) -> Option<&T> {
         let at = self.find(number)?;
         Some(&self.values[at].1)

@@ -18,6 +18,7 @@ use super::numbered::Numbered;
 use super::request::Call;
 use crate::locks::ConnectionId;
 use crate::monotonic::now_and_slept;
+use crate::tags::Holds;
 
 /// How many events are kept for readers. A reader that is further behind gets `Event::Lagged`.
 pub(super) const KEPT_EVENTS: usize = 1_024;
@@ -63,7 +64,7 @@ impl Certainty {
 
 /// Whether this node leads, as far as the program knows.
 #[derive(Debug)]
-pub(super) struct Claim {
+pub(super) struct ClientLease {
     /// The program has asked whether this node leads. Until then, the loop gives the program no client lease.
     pub(super) is_wanted: bool,
     /// The loop has answered at least once.
@@ -74,7 +75,7 @@ pub(super) struct Claim {
     pub(super) beginnings: u64,
 }
 
-impl Claim {
+impl ClientLease {
     /// Stores a new or renewed client lease. Returns whether it is new.
     pub(super) fn hold(&mut self, held: Certainty) -> bool {
         let begins = self.held.left().is_zero() || self.held.token != held.token;
@@ -119,10 +120,12 @@ pub(super) struct State {
     pub(super) has_left: bool,
     /// The tags of this node, including the changes in `tag_changes`.
     pub(super) tags: String,
-    /// The node runs with [`keep_vote`](super::Builder::keep_vote), which needs room among the tags.
-    pub(super) keeps_vote: bool,
+    /// Which of these tags the program cannot change.
+    pub(super) holds: Holds,
     /// The changes that the loop has not made yet.
     pub(super) tag_changes: Vec<TagChange>,
+    /// When each job for the leader was started, until it has ended for good.
+    pub(super) jobs: Numbered<midge::Instant>,
     pub(super) locks: Numbered<LockState>,
     /// The messages that the program sends.
     pub(super) calls: Numbered<Call>,
@@ -130,7 +133,7 @@ pub(super) struct State {
     pub(super) handlers: [Answerer; 2],
     /// The results of the handlers, until the loop has sent them.
     pub(super) reactions: Vec<Reacted>,
-    pub(super) claim: Claim,
+    pub(super) lease: ClientLease,
     pub(super) members: BTreeMap<Address, Member>,
     pub(super) leader: Option<Address>,
     /// The latest events, at most [`KEPT_EVENTS`].
@@ -147,7 +150,7 @@ impl State {
     pub(super) fn time_left(&self, holding: Holding) -> Duration {
         let held = match holding {
             _ if self.ended.is_some() => None,
-            Holding::Leadership(token) => Some(&self.claim.held).filter(|held| held.token == token),
+            Holding::Leadership(token) => Some(&self.lease.held).filter(|held| held.token == token),
             Holding::Lock(number) => match self.locks.get(number) {
                 Some(LockState::Held(_, held)) => Some(held),
                 _ => None,
@@ -207,13 +210,14 @@ impl Shared {
                 ended: None,
                 has_left: false,
                 tags: String::new(),
-                keeps_vote: false,
+                holds: Holds::new(true),
                 tag_changes: Vec::new(),
+                jobs: Numbered::new(),
                 locks: Numbered::new(),
                 calls: Numbered::new(),
                 handlers: Default::default(),
                 reactions: Vec::new(),
-                claim: Claim {
+                lease: ClientLease {
                     is_wanted: false,
                     is_known: false,
                     held: Certainty::NONE,

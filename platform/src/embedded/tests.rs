@@ -86,7 +86,7 @@ fn members_that_are_forgotten_at_the_same_time_do_not_stay_in_the_list() {
     let mut cluster = Cluster::new(22);
     cluster.run(midge::Duration::from_secs(10));
     let shared = Arc::new(Shared::new().unwrap());
-    let mut side = LoopSide::new(Arc::clone(&shared), false);
+    let mut side = LoopSide::new(Arc::clone(&shared), false, None);
     let mut count_members = |cluster: &mut Cluster| {
         cluster.record_events();
         let mut state = shared.lock();
@@ -115,8 +115,8 @@ fn job_that_has_ended_with_its_lease_runs_again_in_the_same_leadership() {
         let (now, slept_ns) = now_and_slept();
         let until = now + midge::Duration::from_secs(secs);
         let mut state = shared.lock();
-        state.claim.is_known = true;
-        state.claim.hold(Certainty { token: 7, until, slept_ns });
+        state.lease.is_known = true;
+        state.lease.hold(Certainty { token: 7, until, slept_ns });
         shared.announce(state);
     };
     lead_for(60);
@@ -184,7 +184,7 @@ fn poll_in_task(future: Pin<&mut impl Future>, mut owned: Lost) -> Weak<Task> {
 fn leadership(shared: &Arc<Shared>) -> Lost {
     let (now, slept_ns) = now_and_slept();
     let until = now + midge::Duration::from_secs(3_600);
-    shared.lock().claim.hold(Certainty { token: 7, until, slept_ns });
+    shared.lock().lease.hold(Certainty { token: 7, until, slept_ns });
     Lost::new(shared, Holding::Leadership(7))
 }
 

@@ -71,8 +71,7 @@ fn run(given: &Given, mut pages: Pages, shared: &Arc<Shared>) -> Result<(), Star
     let memory = pages.memory();
     let settings = given.apply(&mut memory.seeds)?;
     let leaves_on_sigterm = settings.leaves_on_sigterm.unwrap_or(settings.state_dir.is_none());
-    shared.lock().keeps_vote = settings.council.keeps_vote;
-    let side = LoopSide::new(Arc::clone(shared), leaves_on_sigterm);
+    let side = LoopSide::new(Arc::clone(shared), leaves_on_sigterm, given.claim_store.clone());
     let mut driver = agent::prepare(&settings, memory, Some(side))?;
     driver.run().map_err(|halt| StartError::System(halt.to_string()))?;
     shared.lock().has_left = driver.has_left();

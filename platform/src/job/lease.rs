@@ -102,6 +102,15 @@ pub(crate) trait Lease {
     /// Why the last request has no answer; `None` if it has one.
     fn silence(&self) -> Option<Silence>;
 
+    /// Tells the agent that a job waits or runs. Only the wrapper calls this, because only it lives as long as the job.
+    /// Returns when to call this again.
+    fn show_job(&mut self, _: Instant) -> Instant {
+        Instant::FAR_FUTURE
+    }
+
+    /// This process is the guard. It closes its copy of what [`show_job`](Self::show_job) has opened.
+    fn enter_guard(&mut self) {}
+
     /// The command must not start before this instant, even if this node holds the lease. Call this after
     /// [`Answer::Held`].
     fn earliest_start(&self) -> Instant {

@@ -97,6 +97,7 @@ impl Wrapper {
         let guard = Pid::from_raw(unsafe { os::fork(libc::SIGCHLD)? });
         if guard.as_raw() == 0 {
             drop(to_guard);
+            lease.enter_guard();
             guard::run((command, self.priority), lease, held, signal_pipe, &lifeline, self.shared);
         }
         drop((signal_pipe, of_guard));
@@ -176,12 +177,8 @@ impl Wrapper {
                 let of_guard = guard_ended.map_or(Outcome::Lost(Loss::NotRenewed), Outcome::from);
                 return Ok((self.shared.outcome().unwrap_or(of_guard), wish));
             }
-            wait(
-                &self.alarm,
-                takeover_at,
-                Instant::FAR_FUTURE,
-                [Some(self.signals.as_fd()), None, None],
-            );
+            let next = lease.show_job(os::now());
+            wait(&self.alarm, takeover_at, next, [Some(self.signals.as_fd()), None, None]);
         }
     }
 }

@@ -16,6 +16,7 @@ struct Crowd {
     seeds: Box<Seeds>,
     locks: Box<Locks>,
     messages: Box<Messages>,
+    holds: Holds,
     keys: KeyOrders,
     events: Box<Events>,
     time: TrueTime<'static>,
@@ -80,6 +81,7 @@ impl Crowd {
             seeds,
             locks,
             messages,
+            holds: Holds::new(true),
             keys: KeyOrders::new(None, helper::fork, Token(0)),
             events,
             time,
@@ -144,7 +146,7 @@ impl Crowd {
     }
 
     fn api(&mut self) -> Api<'_, FULL> {
-        let Self { node, seeds, locks, messages, keys, events, time, .. } = self;
+        let Self { node, seeds, locks, messages, holds, keys, events, time, .. } = self;
         let Self { counters, voting, now, .. } = self;
         let (about, true_time, now) = (&ABOUT, time, *now);
         Api {
@@ -152,6 +154,7 @@ impl Crowd {
             seeds,
             locks,
             messages,
+            holds,
             keys,
             about,
             events,
