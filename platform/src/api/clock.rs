@@ -3,7 +3,7 @@
 use core::fmt;
 
 use log::Level;
-use midge::clockbound::{Bounded, ClockError, ClockStatus, Segment, SegmentError};
+use midge::clockbound::{Bounded, ClockError, SegmentError};
 use midge::council::Constants;
 use midge::{Node, TimeWindow};
 use nix::errno::Errno;
@@ -189,23 +189,6 @@ impl<'p> TrueTime<'p> {
             let note = "if this machine is paused, cloned or restored, it may lead beside another node, and others \
                         may read what it sends: make the device readable for this user";
             say(Level::Warn, format_args!("note=\"{trouble}; {note}\""));
-        }
-    }
-
-    /// Whether this node counts as a copy after this disruption. A pause may be a live migration, and a council is lost
-    /// if most of its voters take new ids at once. So a pause needs a key, or a daemon that reports disruptions.
-    pub(crate) fn is_copy_after<const N: usize>(
-        &self,
-        disruption: Disruption,
-        node: &Node<N>,
-    ) -> bool {
-        let reports = |it: &Segment| it.disruption_support || it.status == ClockStatus::Disrupted;
-        match disruption {
-            Disruption::Suspected | Disruption::Slept(_) | Disruption::Migrated => false,
-            Disruption::Paused => {
-                node.keyring().is_some() || self.clock.segment().is_some_and(reports)
-            }
-            Disruption::Restored => true,
         }
     }
 

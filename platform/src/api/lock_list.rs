@@ -6,7 +6,7 @@ use midge::wire::Token;
 use midge::{Duration, Validity};
 
 use super::arguments::content_type;
-use super::locks::ReportReason;
+use super::locks::{NO_ANSWER, ReportReason};
 use super::summary::TO_GET_LOCKS;
 use super::table::{Row, printable, write_titles};
 use super::{Api, UNIX};
@@ -75,7 +75,7 @@ impl<const N: usize> Api<'_, N> {
             // This node has not asked for the page yet, or no longer has it.
             Overview::Dropped => None,
             Overview::Unanswered if kind == START => {
-                reply.error(StatusCode::Leaderless, content, &self.why_no_answer());
+                reply.error(StatusCode::Leaderless, content, &NO_ANSWER);
                 return Next::Done;
             }
             Overview::Unanswered => {

@@ -59,6 +59,8 @@ pub(crate) enum Progress {
     Refused(Refusal),
 }
 
+pub(super) const NO_ANSWER: &str = "the leader has not answered";
+
 /// Receives the reason why a request fails.
 pub(crate) type ReportReason<'a> = dyn FnMut(StatusCode, &dyn fmt::Display) + 'a;
 
@@ -67,14 +69,6 @@ type Space = ([u8; LOCK_NAME_BYTES], [u8; REQUEST_BYTES]);
 const SPACE: Space = ([0; _], [0; _]);
 
 impl<const N: usize> Api<'_, N> {
-    pub(super) fn why_no_answer(&self) -> &'static str {
-        if self.node.awaits_former_locks(self.now) {
-            "this node has just joined another cluster, and waits until the locks of its former one have ended"
-        } else {
-            "the leader has not answered"
-        }
-    }
-
     pub(super) fn take_lock(
         &mut self,
         request: &Request<'_>,
@@ -184,7 +178,7 @@ impl<const N: usize> Api<'_, N> {
             {
                 return Progress::NoLeader;
             }
-            Some(State::Asking) if is_late => (StatusCode::Leaderless, self.why_no_answer()),
+            Some(State::Asking) if is_late => (StatusCode::Leaderless, NO_ANSWER),
             Some(State::Asking | State::Delayed | State::Queued(_)) => {
                 return Progress::Waits(client.map_or(self.now, |client| client.until));
             }

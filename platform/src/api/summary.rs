@@ -178,6 +178,9 @@ impl<const N: usize> Summary<'_, N> {
             return self.write_takeover(f);
         }
         f.write_str(match node.record().state.constants.claim_lease_ms {
+            _ if voters.len() == 1 && node.record().has_vote() => {
+                "; this node leads when earlier leases are over"
+            }
             _ if has_quorum => ". If this lasts, see midge status on each voter",
             Some(1..) => ". A node with --bootstrap-cmd takes the claim over",
             _ => ". Start the missing voters, or see: midge recover --plan",
@@ -208,6 +211,10 @@ impl<const N: usize> Summary<'_, N> {
         } else if let Some(why) = voting.not_founding {
             write!(f, "none is founded here: {why}")
         } else if let Some(obstacle) = node.obstacle(now.mono) {
+            if obstacle == Obstacle::Clock || obstacle == Obstacle::Disk && voting.disk.is_some() {
+                // `write_own_trouble` has the details.
+                return f.write_str("this node founds none yet");
+            }
             let is_own = !matches!(obstacle, Obstacle::Remembered(_) | Obstacle::OtherVersion(_));
             write!(f, "{}{obstacle}", if is_own { "this node founds none yet: " } else { "" })
         } else if voting.awaits_founders {

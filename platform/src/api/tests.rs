@@ -2,6 +2,7 @@
 //! its first node, through the server and real sockets.
 
 use midge::config::Config;
+use midge::council::ClaimCall;
 use midge::limits::MTU_BYTES;
 use midge::node::WithParts;
 use midge::{Duration, Incarnation, Member, State, Status, Validity, lock};
@@ -67,8 +68,8 @@ pub(crate) struct Cluster {
     pause: Duration,
     /// The positions of the nodes whose disks store nothing.
     hanging_disks: Vec<usize>,
-    /// The positions of a sender and a receiver between which all datagrams are lost.
-    broken_way: Option<(usize, usize)>,
+    /// The entry in the claim store.
+    claim: String,
 }
 
 impl App for Cluster {
@@ -168,7 +169,7 @@ impl Cluster {
         let voting = VotingStatus::default();
         Self {
             hanging_disks: Vec::new(),
-            broken_way: None,
+            claim: String::new(),
             nodes,
             seeds,
             locks,
@@ -209,10 +210,11 @@ impl Cluster {
                 {
                     self.nodes[at].handle_persisted(self.now, change);
                 }
+                self.run_claim(at);
                 let mut buffer = [0; MTU_BYTES];
                 while let Some(sent) = self.parts(at).poll_transmit(now, &mut buffer) {
                     let to = (0..self.nodes.len()).find(|&to| address(to) == sent.to);
-                    if let Some(to) = to.filter(|to| self.broken_way != Some((at, *to))) {
+                    if let Some(to) = to {
                         let bytes = &buffer[..sent.len];
                         let _ = self.parts(to).handle_datagram(now, address(at), bytes);
                         self.run_messages(to);
@@ -224,6 +226,16 @@ impl Cluster {
                 }
             }
         }
+    }
+
+    fn run_claim(&mut self, at: usize) {
+        let Some(call) = self.nodes[at].poll_claim(self.now) else { return };
+        if let ClaimCall::Swap { old, new } = call
+            && old == self.claim.as_str()
+        {
+            self.claim = new.as_str().into();
+        }
+        self.nodes[at].handle_claim(self.now, Some(&self.claim)).unwrap();
     }
 
     fn run_messages(&mut self, at: usize) {

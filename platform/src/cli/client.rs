@@ -245,7 +245,7 @@ pub(super) fn send_change(options: &Options, start: &str, value: &str) -> Result
     let mut space = [0; REQUEST_BYTES];
     let mut request = start_request(&mut space, "");
     push_argument(&mut request, start, trim(value));
-    ask_with_body(options, &request, TEXT, &[], timeout_secs, &mut report)
+    ask(options, &request, TEXT, &mut report)
 }
 
 /// Prints what a command has changed. The command goes on even if nobody reads the output.

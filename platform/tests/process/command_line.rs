@@ -267,7 +267,7 @@ fn without_a_council_there_is_no_leader() {
     }
     assert!(stdout(&agent.client(&["recover", "--plan"])).contains("No recovery here: "));
     let output = agent.client(&["recover", "--force"]);
-    assert!(stderr(&output).contains("this node knows of no council"), "{}", stderr(&output));
+    assert!(stderr(&output).contains("this node belongs to no council"), "{}", stderr(&output));
     let forced = ["recover", "--api", agent.api().to_str().unwrap()].map(String::from);
     let forced = command(&forced.each_ref().map(String::as_str)).env("MIDGE_FORCE", "1").output();
     assert_eq!(forced.unwrap().status.code(), Some(2), "no variable forces a recovery");
@@ -405,7 +405,7 @@ fn option_overrides_the_variable_of_a_conflicting_option() {
     let both = run(&["members"], &["MIDGE_QUIET", "MIDGE_JSON"]);
     assert!(stderr(&both).contains("only one of --quiet and --json"), "{both:?}");
     let forced = run(&["recover", "--force"], &["MIDGE_PLAN"]);
-    assert!(stderr(&forced).contains("this node knows of no council"), "{forced:?}");
+    assert!(stderr(&forced).contains("this node belongs to no council"), "{forced:?}");
 }
 
 #[test]

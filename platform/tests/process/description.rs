@@ -22,6 +22,8 @@ const ALWAYS_NULL: &[&str] = &[
     "disruption_marker",
     // Needs a second, unrelated council.
     "other_council",
+    // Needs a claim store.
+    "claim_lease_ms",
     // The agent has no trouble with tags to report.
     "/paths/~1v1~1tags/post/responses/200/content/application~1json/schema/properties/trouble",
 ];

@@ -118,17 +118,12 @@ fn voters_elect_a_leader_although_they_may_start_no_process() {
     let first = council.leader_after(0);
     council.restart(&[0, 1, 2]);
     let second = council.leader_after(first.token);
-    // Beside a leader, no node waits for its disk. So the copy of the record fails.
-    council
-        .agents
-        .iter()
-        .for_each(|it| _ = it.wait_for_log(&["the limit for processes is reached"]));
     council.agents[second.agent].crash();
     council.leader_other_than(second.agent);
     council.check_claims();
 }
 
-/// The limit also leaves no room for the far mirrors of the file `council`.
+/// The limit also leaves no room for the mirrors of the file `council`.
 #[test]
 fn agent_leads_although_its_log_has_the_greatest_allowed_size() {
     let directory = Directory::new();

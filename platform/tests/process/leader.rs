@@ -1,5 +1,6 @@
 //! There is one leader, even after agents are killed, paused, restarted or told to leave.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use nix::sys::signal::Signal;
@@ -13,6 +14,11 @@ const DURABLE: &[&str] = &["--state-dir=STATE"];
 /// The number of events of this kind in an agent's log.
 fn count(agent: &Agent, event: &str) -> usize {
     agent.log().matches(&format!("event={event} ")).count()
+}
+
+fn voter_ids(agent: &Agent) -> BTreeSet<String> {
+    let answer = agent.get("/v1/voters").expect("the agent answers");
+    answer["voters"].as_array().unwrap().iter().map(|voter| voter["id"].to_string()).collect()
 }
 
 #[test]
@@ -51,17 +57,21 @@ fn paused_leader_does_not_claim_to_lead_when_it_resumes() {
 #[test]
 fn voters_stay_the_same_in_a_rolling_restart() {
     let mut council = Council::found(3, DURABLE);
+    let before = voter_ids(&council.agents[0]);
     for at in 0..3 {
         council.agents[at].signal(Signal::SIGTERM);
         assert!(council.agents[at].wait_for_end().success());
         council.agents[at].wait_for_log(&["signal=SIGTERM", "still a member"]);
         council.restart(&[at]);
         council.agents[at].wait_for_log(&["event=leader "]);
-        council.agents[at].wait_for_log(&["event=voters voters=3 "]);
+        eventually("the voter is ready", || {
+            let check = council.agents[at].client(&["status", "--check"]);
+            check.status.success().then_some(()).ok_or(council.agents[at].log())
+        });
     }
     council.leader_after(0);
     for agent in &council.agents {
-        assert_eq!(count(agent, "voters"), 1, "{}", agent.log());
+        assert_eq!(voter_ids(agent), before, "{}", agent.log());
         assert_eq!(count(agent, "member_left"), 0, "{}", agent.log());
     }
     council.check_claims();
@@ -97,26 +107,27 @@ fn leader_that_leaves_is_replaced() {
     assert_ne!(first.agent, second.agent);
     // The council survives the next crash only if the three remaining members are voters by then.
     eventually("the new voter votes", || {
-        let log = council.agents[second.agent].log();
-        // The first such event was before the leader left.
-        let times = log.matches("event=voters voters=3 ").count();
-        if times >= 2 { Ok(()) } else { Err(log) }
+        let answer = council.agents[second.agent].get("/v1/voters")?;
+        let voters = answer["voters"].as_array().ok_or("no voters")?;
+        let is_settled = voters.len() == 3 && voters.iter().all(|it| it["there"] == true);
+        if is_settled { Ok(()) } else { Err(answer.to_string()) }
     });
     council.agents[second.agent].crash();
     council.leader_after(second.token);
     council.check_claims();
 }
 
-/// One after the other, the agents leave at SIGTERM, and start again without their state. Each of them is then a new
+/// One after the other, the agents leave at SIGTERM, and start again with empty disks. Each of them is then a new
 /// node, which becomes a voter. In the end, no founder is left.
 #[test]
-fn council_survives_a_rolling_restart_without_state() {
+fn council_survives_a_rolling_restart_with_empty_disks() {
     let mut council = Council::listed(3, &["--state-dir=STATE", "--on-term=leave"]);
     for at in [0, 1, 2, 0] {
         council.agents[at].signal(Signal::SIGTERM);
         assert!(council.agents[at].wait_for_end().success());
         council.agents[at].wait_for_log(&["signal=SIGTERM", "leaving"]);
-        council.remove_state_options(at);
+        council.remove_founding_options(at);
+        fs::remove_dir_all(council.state(at)).unwrap();
         council.restart(&[at]);
         council.wait_for_three_live_voters();
     }
@@ -145,19 +156,19 @@ fn council_returns_after_all_agents_were_killed() {
     council.check_claims();
 }
 
-/// Agents 1 and 2 have no state directory, so they are new nodes without a vote when they restart. Only agent 0 is left
+/// Agents 1 and 2 lose their state directories, so they are new nodes without a vote when they restart. Only agent 0 is left
 /// of the three voters, so no node may lead.
 #[test]
 fn majority_that_lost_its_state_elects_no_leader() {
-    let mut council = Council::found(1, DURABLE);
-    let seed = council.agents[0].addr().to_string();
-    let forgetful = || Options { join: vec![seed.clone()], ..voter(&[]) };
-    council.join(vec![forgetful(), forgetful()]);
-    council.wait_for_voters(3);
+    let mut council = Council::found(3, DURABLE);
     council.leader_after(0);
+    for at in [1, 2] {
+        council.agents[at].crash();
+        fs::remove_dir_all(council.state(at)).unwrap();
+    }
     council.restart(&[1, 2]);
     let last = council.claims().last().copied().expect("a node has led");
-    council.agents[0].wait_for_log(&["warn event=lost_leader", "midge status says why"]);
+    council.agents[0].wait_for_log(&["warn event=lost_leader"]);
     wait_for_probes(&council.agents[1], 25);
     assert_eq!(council.claims().last().map(|claim| claim.token), Some(last.token));
     council.check_claims();

@@ -10,9 +10,9 @@ use crate::harness::{Agent, Options, Running, command, eventually, run, stderr, 
 
 const DURABLE: &[&str] = &["--state-dir=STATE"];
 
-/// The generation in a fencing token. Each forced recovery raises it.
-fn generation(token: u64) -> u64 {
-    token >> 40
+/// The number of forced recoveries.
+fn generation(agent: &Agent) -> Value {
+    agent.get("/v1/voters").expect("the agent answers")["generation"].take()
 }
 
 #[test]
@@ -84,16 +84,16 @@ fn leadership_is_transferred_to_the_named_voter() {
 #[test]
 fn changed_constants_reach_every_agent() {
     let council = Council::found(3, DURABLE);
-    run(&council.agents[1], &["config", "set", "lease_ms=1000", "heartbeat_ms=100"]);
+    run(&council.agents[1], &["config", "set", "lease_ms=1200", "heartbeat_ms=100"]);
     for agent in &council.agents {
         eventually("the agent uses the new constants", || {
             let config = agent.get("/v1/config")?;
             let is_new =
-                (&config["lease_ms"], &config["heartbeat_ms"]) == (&1_000.into(), &100.into());
+                (&config["lease_ms"], &config["heartbeat_ms"]) == (&1_200.into(), &100.into());
             if is_new { Ok(()) } else { Err(config.to_string()) }
         });
     }
-    // `lease_ms` must not be greater than `promise_ms`, which is 3,000 by default.
+    // `lease_ms` must not be greater than `promise_ms`, which is 1,500 by default.
     let output = council.agents[2].client(&["config", "set", "lease_ms=4000"]);
     assert!(stderr(&output).contains("promise_ms"), "{}", stderr(&output));
     let first = council.leader_after(0);
@@ -140,8 +140,8 @@ fn forced_recovery_lets_the_only_remaining_voter_lead() {
     assert!(status.contains("recover --plan"), "{status}");
     assert_eq!(last.client(&["status", "--check"]).status.code(), Some(3));
     run(last, &["recover", "--force"]);
-    let next = council.leader_after(first.token);
-    assert!(generation(next.token) > generation(first.token), "the generation is the same: {next}");
+    council.leader_after(first.token);
+    assert_eq!(generation(last), 1);
     let seed = council.agents[0].addr().to_string();
     let join = || Options { join: vec![seed.clone()], ..voter(DURABLE) };
     council.join(vec![join(), join()]);
@@ -155,27 +155,29 @@ fn forced_recovery_lets_the_only_remaining_voter_lead() {
 }
 
 #[test]
-fn member_without_replicated_state_keeps_the_constants_in_a_recovery() {
-    let options = ["--state-dir=STATE", "--max-drift-ppm=5000", "--voters=1", "--voter=never"];
-    let mut council = Council::found(1, &options[..3]);
+fn member_without_a_vote_keeps_the_constants_in_a_recovery() {
+    let mut council = Council::found(1, &["--state-dir=STATE", "--lease=1200", "--voters=1"]);
+    let first = council.leader_after(0);
     let seed = council.agents[0].addr().to_string();
-    council.join(vec![Options { join: vec![seed], ..voter(&options) }]);
-    let last = &council.agents[1];
-    last.wait_for_log(&["event=leader"]);
-    // The agent asks the leader for these constants.
-    let before = last.get("/v1/config").unwrap();
-    assert_eq!(before["drift_ppm"], 5_000);
+    council.join(vec![Options { join: vec![seed], ..voter(DURABLE) }]);
+    council.agents[1].wait_for_log(&["event=leader"]);
+    let before = council.agents[1].get("/v1/config").unwrap();
+    assert_eq!(before["lease_ms"], 1_200);
     council.agents[0].crash();
-    let last = &council.agents[1];
     council.wait_for_possible_recovery(1);
-    run(last, &["recover", "--force"]);
-    eventually("the constants are the same", || {
-        let after = last.get("/v1/config")?;
-        // `promise_ms` is not compared, because a recovery raises it.
-        let is_same =
-            ["drift_ppm", "lease_ms", "voters"].iter().all(|key| after[key] == before[key]);
-        if is_same { Ok(()) } else { Err(format!("{after}, before: {before}")) }
-    });
+    run(&council.agents[1], &["recover", "--force"]);
+    council.leader_after(first.token);
+    assert_eq!(council.agents[1].get("/v1/config").unwrap(), before);
+}
+
+#[test]
+fn plan_for_a_healthy_cluster_says_that_it_needs_no_recovery() {
+    let council = Council::found(3, LONG_LEASE);
+    for agent in &council.agents {
+        agent.wait_for_log(&["event=leader "]);
+        let plan = run(agent, &["recover", "--plan"]);
+        assert!(plan.ends_with("has a leader, so it needs no recovery\n"), "{plan}");
+    }
 }
 
 /// All voters restart at new addresses, and get new node ids there. So none of them can vote. But their state
@@ -188,24 +190,13 @@ fn voters_at_new_addresses_are_recovered_by_force() {
         let first = council.leader_after(0);
         council.move_all();
         let moved = &council.agents[0];
-        moved.wait_for_log(&["a new node id: the file `council` is from another address"]);
-        moved.wait_for_log(&["bootstrap=no note=\"there is a council already\""]);
         council.wait_for_possible_recovery(0);
-        // An operator compares the versions in `accepted` to find the node with the newest state.
-        let plan = moved.get("/v1/recover").unwrap();
-        let accepted = format!("{}.", first.token);
-        assert!(plan["accepted"].as_str().is_some_and(|it| it.starts_with(&accepted)), "{plan}");
         let status = run(moved, &["status"]);
-        let why = "this node is not a voter: the file `council` is from another address. See: midge \
-                   recover --plan";
-        assert!(status.contains(why), "{status}");
+        assert!(status.contains("another address") && status.contains("recover --plan"), "{status}");
         assert_eq!(council.claims().last().map(|claim| claim.token), Some(first.token));
         run(moved, &["recover", "--force"]);
-        let next = council.leader_after(first.token);
-        assert!(
-            generation(next.token) > generation(first.token),
-            "the same generation: {first}, {next}"
-        );
+        council.leader_after(first.token);
+        assert_eq!(generation(moved), 1);
         run(moved, &["status", "--check"]);
         council.check_claims();
     }

@@ -122,7 +122,6 @@ fn events_have_their_names_and_details() {
              other=10.0.0.2:6434 note=\"two live members have the same node id",
             json!({"other": "10.0.0.2:6434"}),
         ),
-        (Event::NotPersisted, "no_vote note=\"this node cannot vote", Json::Null),
         (
             Event::ForeignCluster { from: OTHER },
             "foreign_cluster from=10.0.0.2:6434 note=",

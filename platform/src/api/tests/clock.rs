@@ -16,7 +16,6 @@ use super::cluster::founded;
 use super::*;
 use crate::clock::tests::writer::{self, Folder, Now, Writer, fresh};
 use crate::clock::{Cause, Trouble};
-use crate::http::TextBuffer;
 use crate::os;
 
 /// When the agent starts, the machine's clock is a year behind. The clock is corrected before the node founds a
@@ -30,9 +29,16 @@ fn fencing_tokens_begin_with_the_corrected_time() {
     node.init(&config, [1; 32], 1, os::now()).unwrap();
     let least = Term::at_unix_secs(os::unix_ms() / 1_000);
     TrueTime::new(&[], "", 500).update_node(&mut node);
-    node.found_by_claim(os::now(), Constants::DEFAULT).unwrap();
-    node.handle_timeout(os::now());
-    let term = node.council().record().term;
+    let mut now = os::now();
+    node.found(now, Constants::DEFAULT).unwrap();
+    for _ in 0..100 {
+        now += Duration::from_millis(100);
+        node.handle_timeout(now);
+        if let Some((change, _)) = node.poll_persist() {
+            node.handle_persisted(now, change);
+        }
+    }
+    let term = node.record().term;
     assert!(term >= least, "{term:?}, {least:?}");
 }
 
@@ -102,7 +108,8 @@ pub(super) fn longest() -> TrueTime<'static> {
     symlink(&source.path, &source.path).unwrap();
     let mut world = Cluster::world(1);
     let constants = Constants { drift_ppm: MAX_DRIFT_PPM, ..Constants::of_lease(400_000) };
-    world.app.nodes[0].found_by_claim(world.now, constants).unwrap();
+    world.app.nodes[0].found(world.now, constants).unwrap();
+    world.run_ms(5_000);
     time.update_node(&mut world.app.nodes[0]);
     assert!(time.source().is_some() && time.trouble().is_some());
     time
@@ -160,22 +167,6 @@ fn clock_shows_a_window_around_the_present() {
     let (read_at, stored) = world.app.nodes[0].clock().unwrap();
     assert_eq!(stored, window);
     assert!(asked <= read_at && read_at <= os::now(), "{read_at:?}");
-}
-
-#[test]
-fn clock_says_that_a_distant_leader_does_without_true_time() {
-    let source = Source::new("distant");
-    source.write(&source.fresh());
-    let mut time = source.time();
-    assert!(time.read());
-    time.is_ignored = true;
-    for (in_json, expected) in [(true, r#""leases":"monotonic""#), (false, "too far away")] {
-        let mut space = [0; 1_024];
-        let mut page = TextBuffer::new(&mut space);
-        time.write_all(&mut page, in_json);
-        let text = String::from_utf8_lossy(page.written());
-        assert!(text.contains(expected), "{text}");
-    }
 }
 
 /// Leases use true time only if the bound of the clock is at most a quarter of a lease.

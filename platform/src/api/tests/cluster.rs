@@ -47,8 +47,7 @@ pub(super) fn world(cluster: Cluster) -> World<Cluster> {
     world
 }
 
-/// The id of the node `at`. Both halves of the id are different for each node: `found_by_claim` copies the upper half
-/// into the id of the new council, and two councils must not get the same id.
+/// The id of the node `at`.
 pub(super) fn id(at: usize) -> u64 {
     0x0123_4567_89ab_cd00 + at as u64 * 0x1_0000_0001
 }
@@ -94,6 +93,12 @@ impl World<Cluster> {
     pub(super) fn request_json(&mut self, request: &str) -> (u16, Value) {
         let (answer, _) = self.request_with_time(request);
         (answer.status, json(&answer))
+    }
+
+    /// Why the first node knows no leader.
+    pub(super) fn trouble(&mut self) -> String {
+        let (_, answer) = self.request_json("GET /v1/leader");
+        answer["trouble"].as_str().unwrap_or_else(|| panic!("no trouble: {answer}")).into()
     }
 
     /// Removes all nodes but the first `count` ones.

@@ -3,13 +3,13 @@
 use midge::council::Constants;
 use serde_json::json;
 
-use super::cluster::{founded, id, started, world};
+use super::cluster::{founded, started, world};
 use super::voters::restart;
 use super::*;
 
 /// Writes the longest text that the status can have about a council.
 pub(super) fn longest(page: &mut TextBuffer<'_>, in_json: bool) {
-    let most = midge::limits::BEACON_ADDRESSES;
+    let most = 2 * midge::limits::VOTERS;
     if in_json {
         let object = json!({"leader": largest().address.to_string(), "valid": "unknown",
             "token": (1_u64 << 53) - 1, "voters": most, "leases": "monotonic",
@@ -19,18 +19,15 @@ pub(super) fn longest(page: &mut TextBuffer<'_>, in_json: bool) {
     }
     // With so many voters, long names are shortened.
     let name = "n".repeat(midge::limits::SHORT_NAME_BYTES);
-    let gone = format!("; {name} started with a new node id, so it has no vote").repeat(most);
-    let names = vec![&*name; most].join(", ");
-    let end = "; this node is not a voter: the file `council` is from another address; old voters: \
-               3 of 7 answer, 4 needed; new voters: 3 of 7 answer, 4 needed. See: midge recover --plan; \
-               is of another council. Unless they merge, keep the one with the only leader or the greater token; \
-               kill all agents of the other one, keep them down, remove the file `council` from their state \
-               directories, then start them";
-    let ids = format!(
-        "; {name}, {name} have the same node id, so neither votes: kill midge on the copy, remove the \
-         file `council` from its state directory, then start it: it gets a new id, and has no vote"
-    );
-    page.display(&format_args!("no leader: voters {names}{gone}{end}{ids}"));
+    let gone = format!("; {name} has a new node id, so it has no vote").repeat(most);
+    let address = largest().address;
+    page.display(&format_args!(
+        "no leader: voters: 14, live: 0{gone}; this node is not a voter: the file `council` is from another address; \
+         this node does not take the claim: {address} runs a midge with another council; stop or upgrade it; {name} \
+         follows the leader of another council; the two become one; {address} has no key in common with this node: \
+         compare --key-file and --seal; the claim store fails: see the log; this node has no vote: Permission denied; \
+         the agent's user needs access to --state-dir, and to all its files, `council.new` among them"
+    ));
 }
 
 #[test]
@@ -59,7 +56,7 @@ fn status_names_the_leader_or_the_missing_voters() {
     let mut world = founded(3, 0);
     let mut council = world.request_json("GET /v1/status").1["council"].take();
     let left_ms = council["lease_left_ms"].take();
-    assert!((1..2_000).contains(&left_ms.as_u64().unwrap()), "{left_ms} ms of the lease left");
+    assert!((1..1_000).contains(&left_ms.as_u64().unwrap()), "{left_ms} ms of the lease left");
     let expected = json!({"leader": "10.0.0.1:6434", "valid": "yes", "token": 1, "voters": 3,
         "leases": "monotonic", "lease_left_ms": null, "known_ms": world.now.as_micros() / 1_000,
         "awaits_disk": false, "awaits_clock": false, "awaits_replacement": false, "other_council": null});
@@ -81,119 +78,38 @@ fn status_names_the_leader_or_the_missing_voters() {
     world.keep_first(1);
     world.run_ms(60_000);
     let said = line(world.text("/v1/status"));
-    let (start, rest) = said.split_once("; node-").unwrap();
-    let mut names: Vec<&str> =
-        start.strip_prefix("no leader: voters ").unwrap().split([',', ';']).collect();
-    assert_eq!(names.pop(), Some(" 2 needed"));
-    assert_eq!(names.pop(), Some(" 1 of 3 answers"));
-    assert_eq!(names.len(), 3, "{said}");
-    assert!(
-        rest.contains(" failed ") && rest.ends_with(" s ago. See: midge recover --plan"),
-        "{said}"
-    );
+    for part in ["no leader: voters: 3, live: 1", "node-1 failed ", "node-2 failed ", "recover --plan"] {
+        assert!(said.contains(part), "{said}");
+    }
     assert_eq!(world.request_json("GET /v1/leader").1["trouble"], said);
     assert_eq!(world.text_with_status("/readyz?leader=1", 503), format!("{said}\n"));
     assert_eq!(world.text_with_status("/readyz?leader=0", 200), "ok\n");
     assert_eq!(world.request_json("GET /v1/status").1["council"]["valid"], "no");
 }
 
-/// Two nodes that have not met, and lead a council each. The second council has the greater tokens. They do not
-/// merge, because they leave that to the founding claim.
-fn two_councils() -> Cluster {
+/// Two nodes have founded a council each before they meet.
+#[test]
+fn member_of_another_council_is_named_for_a_minute() {
     let mut cluster = started(2);
-    cluster.nodes[1].handle_unix_time(START, 3_000_000_000_000);
     for node in &mut cluster.nodes {
         node.drop_seed(address(0));
-        node.found_by_claim(START, Constants::DEFAULT).unwrap();
+        node.found(START, Constants::DEFAULT).unwrap();
     }
-    cluster.run(Duration::from_secs(1));
-    cluster.nodes.iter_mut().for_each(|node| node.set_checks_end(true));
-    cluster
-}
-
-#[test]
-fn plan_refuses_a_recovery_beside_the_leader_of_another_council() {
-    let mut cluster = two_councils();
-    cluster.nodes[0].stop_leading(cluster.now);
-    cluster.nodes[1].join(cluster.now, address(0)).unwrap();
-    cluster.run(Duration::from_secs(20));
-    let text = world(cluster).text("/v1/recover");
-    assert!(text.contains("No recovery here: 10.0.0.2:6434 leads another council here"), "{text}");
-    assert!(text.contains("keep the one with the only leader"), "{text}");
-}
-
-#[test]
-fn plan_says_why_another_council_without_a_leader_prevents_a_recovery() {
-    let why = [
-        (5, "some members are of another council, which may be about to elect a leader"),
-        (30, "10.0.0.2:6434 is of another council, which has greater fencing tokens"),
-    ];
-    for (seconds, why) in why {
-        let mut cluster = two_councils();
-        cluster.nodes.iter_mut().for_each(|node| node.stop_leading(cluster.now));
-        cluster.run(Duration::from_secs(2));
-        cluster.nodes[1].join(cluster.now, address(0)).unwrap();
-        cluster.run(Duration::from_secs(seconds));
-        let text = world(cluster).text("/v1/recover");
-        assert!(text.contains(&format!("No recovery here: {why}")), "{text}");
-    }
-}
-
-#[test]
-fn status_names_a_member_of_another_council() {
-    let mut cluster = two_councils();
-    cluster.nodes[1].join(cluster.now, address(0)).unwrap();
-    cluster.run(Duration::from_secs(20));
+    // The older council comes first.
+    cluster.nodes[1].handle_unix_time(START, 100_000);
     let mut world = world(cluster);
+    world.run_ms_without_network(12_000);
+    assert!(world.leads(0) && world.leads(1));
+    world.app.nodes[1].join(world.now, address(0)).unwrap();
+    world.run_ms(10_000);
     let text = world.text("/v1/status");
-    assert!(
-        text.contains(
-            "; node-1 is of another council. Unless they merge, keep the one with the only leader or the greater \
-             token; kill all agents of the other one, keep them down, remove"
-        ),
-        "{text}"
-    );
+    assert!(text.contains("node-1 follows the leader of another council"), "{text}");
     assert_eq!(world.request_json("GET /v1/status").1["council"]["other_council"], "10.0.0.2:6434");
     assert!(world.text_with_status("/metrics", 200).contains("\nmidge_other_council 1\n"));
-    world.keep_first(1);
     world.run_ms(60_000);
+    assert!(world.leads(0) && !world.leads(1));
     assert_eq!(world.request_json("GET /v1/status").1["council"]["other_council"], Value::Null);
     assert!(world.text_with_status("/metrics", 200).contains("\nmidge_other_council 0\n"));
-}
-
-/// Three voters. The third one has just got the id of the second one.
-fn with_shared_id() -> World<Cluster> {
-    let mut world = founded(3, 0);
-    let now = world.now;
-    world.app.nodes[2].handle_disruption(now, Some(id(1)));
-    world
-}
-
-/// The advice to start the node again may bring the conflict back.
-#[test]
-fn warning_of_a_kept_vote_names_the_member_with_the_same_id() {
-    let mut world = with_shared_id();
-    world.run_ms(1_000);
-    let other = world.app.nodes[2].status().own.address;
-    let warning = KeptVote::of(&world.app.nodes[1]).expect("it votes").to_string();
-    assert!(warning.contains(&format!(". But {other} has had the same node id")), "{warning}");
-}
-
-#[test]
-fn status_names_members_with_the_same_id() {
-    let mut world = with_shared_id();
-    world.run_ms(5_000);
-    let text = "; node-1, node-2 have the same node id, so neither votes: kill midge on the copy, remove \
-                the file `council` from its state directory, then start it: it gets a new id, and has no vote";
-    assert!(world.text("/v1/status").contains(text), "{}", world.text("/v1/status"));
-    assert!(
-        world.request_json("GET /v1/leader").1["trouble"]
-            .as_str()
-            .is_some_and(|it| it.contains(text))
-    );
-    world.keep_first(2);
-    world.run_ms(60_000);
-    assert!(!world.text("/v1/status").contains("the same node id"));
 }
 
 #[test]
@@ -213,14 +129,14 @@ fn status_does_not_say_that_a_slow_disk_prevents_voting() {
 }
 
 #[test]
-fn status_names_the_voters_whose_disks_prevent_an_election() {
+fn status_advises_no_recovery_while_disks_prevent_an_election() {
     let mut world = founded(3, 0);
     world.run_ms_without_network(3_000);
     world.app.hanging_disks = vec![0, 1];
     world.run_ms(20_000);
     world.app.voting.disk = Some(crate::council_file::Trouble::Stalled);
     let status = world.text("/v1/status");
-    let text = "3 of 3 answer, 2 needed; node-1 waits for its disk or clock; ";
+    let text = "see midge status on each voter";
     assert!(status.contains(text) && !status.contains("recover"), "{status}");
 }
 
@@ -230,7 +146,7 @@ fn node_that_cannot_store_its_vote_refuses_a_recovery() {
     world.keep_first(1);
     world.run_ms(60_000);
     world.app.voting.disk = Some(crate::council_file::Trouble::Stalled);
-    let why = "this node cannot store its vote, so it could not lead: the disk does not answer";
+    let why = "this node cannot store its vote: the disk does not answer";
     assert!(world.text("/v1/recover").contains(why));
     let (status, answer) = world.request_json("POST /v1/recover?force=1");
     assert!(status == 409 && answer.to_string().contains(why), "{answer}");
@@ -258,6 +174,7 @@ fn guest_cannot_change_anything_or_make_a_node_ask_the_leader() {
     for (method, path, status) in [
         ("GET", "leader", 200),
         ("GET", "voters", 200),
+        ("GET", "config", 200),
         ("GET", "recover", 200),
         ("GET", "leader?confirm=1", 403),
         ("GET", "transfer", 403),
@@ -318,11 +235,11 @@ fn restarted_member_without_a_vote_remembers_that_there_was_a_leader() {
     cluster.nodes[1].found(START, Constants { voters: 1, ..Constants::DEFAULT }).unwrap();
     cluster.run(Duration::from_secs(12));
     assert_eq!(voters(&cluster), 1);
-    let record = cluster.nodes[0].council().record().clone();
+    let record = cluster.nodes[0].record().clone();
     restart(&mut cluster, 0, &record, 1);
     cluster.nodes.truncate(1);
     cluster.run(Duration::from_secs(12));
-    assert_eq!(voters(&cluster), 0);
+    assert_eq!(voters(&cluster), 1);
     let text = world(cluster).text_with_status("/metrics", 200);
     assert!(
         text.contains("\nmidge_term 1\n") && text.contains("\nmidge_leader_known 0\n"),

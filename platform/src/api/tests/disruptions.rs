@@ -3,7 +3,7 @@
 use std::fs;
 
 use midge::clockbound::{ClockStatus, Layout};
-use midge::council::{Constants, Role, Term};
+use midge::council::Role;
 use midge::seal::{Key, Keyring, SESSION_BYTES, Sealing, XChaCha20Poly1305};
 use serde_json::json;
 
@@ -12,7 +12,6 @@ use super::cluster::founded;
 use super::*;
 use crate::clock::disruptions::Disruption;
 use crate::clock::tests::writer::{self, Now, fresh};
-use crate::os;
 
 #[test]
 fn missing_vm_clock_is_an_error_and_a_changed_marker_means_disrupted() {
@@ -71,7 +70,7 @@ fn disruption_between_two_readings_ends_the_leadership_once() {
         assert_eq!(valid(&mut world), "no");
         // The node is elected again. The next reading finds the same marker, so it must not end the new leadership.
         world.run_ms(10_000);
-        let role = |world: &World<Cluster>| world.app.nodes[0].council().role();
+        let role = |world: &World<Cluster>| world.app.nodes[0].kernel().role();
         assert_eq!(role(&world), Role::Leader);
         assert_eq!(world.request_json("GET /v1/clock").1["status"], "synchronized");
         assert_eq!(
@@ -100,22 +99,6 @@ fn new_marker_ends_the_leadership_without_clockbound() {
     assert_eq!(world.app.time.take_disruption(), Some(Disruption::Paused));
 }
 
-#[test]
-fn pause_makes_a_copy_only_with_a_key_or_a_daemon_that_reports_disruptions() {
-    let source = Source::new("copies");
-    fs::write(source.device, writer::vm_clock(0)).unwrap();
-    let node = new_node(false);
-    assert!(!source.time().is_copy_after(Disruption::Paused, &node));
-    for has_support in [false, true] {
-        let (mut time, mut segment) = (source.time(), source.fresh());
-        segment.disruption_support = has_support;
-        source.write(&segment);
-        assert!(time.read());
-        assert_eq!(time.is_copy_after(Disruption::Paused, &node), has_support);
-    }
-    assert!(source.time().is_copy_after(Disruption::Paused, &new_node(true)));
-}
-
 fn new_node(has_key: bool) -> Box<Node<4>> {
     let mut node = Box::new(Node::EMPTY);
     if has_key {
@@ -123,58 +106,6 @@ fn new_node(has_key: bool) -> Box<Node<4>> {
         node.set_keys(keyring, Sealing::Require, [1; SESSION_BYTES]);
     }
     node
-}
-
-#[test]
-fn snapshot_makes_a_copy_and_a_live_migration_does_not() {
-    let source = Source::new("generations");
-    for has_key in [false, true] {
-        let (mut time, mut node) = (source.time(), new_node(has_key));
-        let copies = [(5, 0), (6, 0), (7, 1)].map(|(marker, generation)| {
-            fs::write(source.device, writer::vm_clock_with_generation(marker, generation)).unwrap();
-            time.refresh(&mut node);
-            time.take_disruption().map(|it| time.is_copy_after(it, &node))
-        });
-        assert_eq!(copies, [None, Some(false), Some(true)], "with a key: {has_key}");
-    }
-}
-
-/// The council was founded an hour ago.
-#[test]
-fn term_comes_from_the_clock_after_a_snapshot_but_not_after_a_live_migration() {
-    let source = Source::new("restored-term");
-    let skipped_terms = [0, 1].map(|generation| {
-        let (mut time, mut node) = (source.time(), new_node(false));
-        let config = Config { epoch: os::unix_ms() - 3_600_000, ..Config::new("n", address(1)) };
-        node.init(&config, [1; 32], 1, os::now()).unwrap();
-        node.found_by_claim(os::now(), Constants::DEFAULT).unwrap();
-        let first = run_until_elected(&mut node);
-        for (marker, generation) in [(5, 0), (6, generation)] {
-            fs::write(source.device, writer::vm_clock_with_generation(marker, generation)).unwrap();
-            time.refresh(&mut node);
-        }
-        run_until_elected(&mut node).token() - first.token() - 1
-    });
-    assert!(matches!(skipped_terms, [0, (3_598..)]), "{skipped_terms:?}");
-}
-
-/// Runs an only voter until it has committed a version as the leader, and returns its term.
-#[track_caller]
-fn run_until_elected(node: &mut Node<4>) -> Term {
-    let mut now = os::now();
-    for _ in 0..1_000 {
-        node.handle_timeout(now);
-        while let Some((change, _)) = node.poll_persist() {
-            node.handle_persisted(now, change);
-        }
-        while node.poll_transmit(now, &mut [0; MTU_BYTES]).is_some() {}
-        let (council, term) = (node.council(), node.council().record().term);
-        if council.role() == Role::Leader && council.committed().term == term {
-            return term;
-        }
-        now = now.max(node.poll_timeout().unwrap());
-    }
-    panic!("the node is never elected: {:?}", node.leader(now, None));
 }
 
 #[test]

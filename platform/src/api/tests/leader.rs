@@ -28,7 +28,7 @@ fn leader_with_a_valid_lease_says_that_it_leads() {
 #[test]
 fn leader_grants_no_client_lease_that_outlasts_its_own_lease() {
     let mut world = founded(3, 0);
-    let (_, answer) = world.request_json("GET /v1/leader?for=1000");
+    let (_, answer) = world.request_json("GET /v1/leader?for=500");
     assert!(answer["valid"] == "yes" && answer["valid_until"].as_u64() > Some(os::unix_ms()));
     let (_, answer) = world.request_json("GET /v1/leader?for=2000");
     assert_eq!(answer["valid"], "no");
@@ -38,7 +38,7 @@ fn leader_grants_no_client_lease_that_outlasts_its_own_lease() {
 
 #[test]
 fn successor_waits_until_a_client_lease_has_ended() {
-    for (query, least, most) in [("", 0, 200), ("?for=1200", 1_200, 1_500)] {
+    for (query, least, most) in [("", 0, 200), ("?for=600", 540, 800)] {
         let mut world = founded(3, 0);
         assert_eq!(world.request_json(&format!("GET /v1/leader{query}")).1["valid"], "yes");
         let (status, answer) = world.request_json("POST /v1/transfer");
@@ -66,7 +66,7 @@ fn node_that_does_not_lead_knows_the_leader_from_gossip_and_can_ask_it() {
     let hint = json!({"leader": "10.0.0.2:6434", "name": "node-1", "tags": {}, "term": 1, "token": 1,
         "valid": "unknown", "valid_until": null, "disruptions": 0, "self": false, "trouble": null});
     assert_eq!(answer, hint);
-    for (query, most_ms) in [("confirm=1", 100), ("confirm&for=1000", 1_000)] {
+    for (query, most_ms) in [("confirm=1", 100), ("confirm&for=500", 500)] {
         let before = os::unix_ms();
         let (_, answer) = world.request_json(&format!("GET /v1/leader?{query}"));
         assert_eq!((&answer["valid"], &answer["leader"]), (&"yes".into(), &"10.0.0.2:6434".into()));
@@ -85,12 +85,12 @@ fn node_that_does_not_lead_knows_the_leader_from_gossip_and_can_ask_it() {
 #[test]
 fn leader_confirms_that_it_leads_only_after_a_quorum_answers() {
     let mut world = founded(3, 0);
-    let (answer, ms) = world.request_with_time("GET /v1/leader?confirm=1&for=1000");
+    let (answer, ms) = world.request_with_time("GET /v1/leader?confirm=1&for=500");
     let answer = json(&answer);
     assert_eq!((&answer["valid"], &answer["self"]), (&"yes".into(), &true.into()), "{answer}");
     assert!(ms <= 40, "{ms} ms");
     let until = answer["valid_until"].as_u64().unwrap();
-    assert!((1..=1_000).contains(&(until - os::unix_ms())), "{answer}");
+    assert!((1..=500).contains(&(until - os::unix_ms())), "{answer}");
 
     // Only the leader is left. Without `confirm`, it answers `yes` until its lease ends.
     world.keep_first(1);
@@ -116,7 +116,7 @@ fn confirmation_without_a_quorum_times_out_before_a_long_lease_ends() {
 
 #[test]
 fn expired_answer_of_a_leader_is_not_passed_on() {
-    for query in ["", "&for=1000"] {
+    for query in ["", "&for=500"] {
         let mut world = founded(4, 1);
         let mut client = world.connect();
         client.send(&get(&format!("/v1/leader?confirm=1{query}")));
@@ -124,10 +124,13 @@ fn expired_answer_of_a_leader_is_not_passed_on() {
         assert!(client.take().is_none(), "the leader has not answered yet");
         world.run_ms(40);
         // The leader's answer has arrived at node 0, but the API reads it only in the next `exchange`. Before that, a
-        // disruption ends the leader's lease, and another node becomes the leader.
+        // disruption ends the leader's lease, and the voters elect a leader again.
         let now = world.now;
-        world.app.nodes[1].handle_disruption(now, None);
-        let successor = |world: &World<Cluster>| (2..4).find(|at| world.leads(*at));
+        world.app.nodes[1].handle_disruption(now);
+        let term = world.app.nodes[1].record().term;
+        let is_later = |world: &World<Cluster>, at: usize| world.app.nodes[at].record().term > term;
+        let successor =
+            |world: &World<Cluster>| (0..4).find(|at| world.leads(*at) && is_later(world, *at));
         while successor(&world).is_none() {
             world.run_ms(20);
         }
@@ -140,6 +143,7 @@ fn expired_answer_of_a_leader_is_not_passed_on() {
             }
         };
         assert_eq!((&answer["valid"], &answer["leader"]), (&"yes".into(), &next.into()), "{query}");
+        assert!(answer["token"].as_u64() > Some(term.token()), "{answer}");
     }
 }
 

@@ -129,7 +129,7 @@ fn rows_with_unusual_names_are_escaped_and_fit_into_a_page() {
         let member = Member { name, tags: &tags, ..largest() };
         let mut space = [0; BODY_ROOM];
         let mut page = TextBuffer::new(&mut space);
-        json_row(&mut page, &member, &[], false);
+        json_row(&mut page, &member, None, false);
         assert!(!page.is_overfull());
         let row: Value = serde_json::from_slice(page.written()).unwrap();
         assert_eq!(row["name"], name);

@@ -23,7 +23,7 @@ fn after(pause: Duration, world: &mut World<Cluster>, path: &str) -> String {
 fn leader_rewrites_its_answer_after_a_long_pause() {
     for (path, leads, leads_not) in [
         ("/v1/leader", "\"valid\":\"yes\"", "\"valid\":\"no\""),
-        ("/v1/leader?for=1000", "\"valid\":\"yes\"", "\"valid\":\"no\""),
+        ("/v1/leader?for=500", "\"valid\":\"yes\"", "\"valid\":\"no\""),
         ("/v1/status", "\"valid\":\"yes\"", "\"valid\":\"no\""),
         ("/v1/members", "\"leader\":true", "\"leader\":false,\"rtt_us\":null"),
         ("/v1/voters", "\"leader\":true", "\"leader\":false"),
@@ -61,20 +61,20 @@ fn confirmed(constants: Constants, for_ms: u64, pause: Duration) -> Value {
     answer
 }
 
-/// The client lease lasts for 1 s. After a pause of the same length, it is over.
+/// The client lease lasts for 0.5 s. After a pause of the same length, it is over.
 #[test]
 fn claim_of_another_node_is_not_passed_on_after_a_long_pause() {
-    assert_eq!(confirmed(Constants::DEFAULT, 1_000, SHORT)["valid"], "yes");
-    let answer = confirmed(Constants::DEFAULT, 1_000, Duration::from_secs(1));
+    assert_eq!(confirmed(Constants::DEFAULT, 500, SHORT)["valid"], "yes");
+    let answer = confirmed(Constants::DEFAULT, 500, Duration::from_millis(500));
     assert_eq!((&answer["valid"], &answer["valid_until"]), (&"unknown".into(), &Value::Null));
 }
 
 #[test]
 fn client_lease_from_another_node_is_shortened_by_the_drift_of_both_clocks() {
     let constants = Constants { drift_ppm: 100_000, ..Constants::DEFAULT };
-    let answer = confirmed(constants, 1_000, SHORT);
+    let answer = confirmed(constants, 500, SHORT);
     // Each clock may be wrong by 10 %: while one counts 1.1 s, the other may count only 0.9 s.
-    let shortened_ms = 1_000 * 9 / 11;
+    let shortened_ms = 500 * 9 / 11;
     let until = answer["valid_until"].as_u64().expect("the client has a lease");
     assert!(until <= os::unix_ms() + shortened_ms, "{answer}");
 }

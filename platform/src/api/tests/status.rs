@@ -12,7 +12,7 @@ fn status_shows_the_node() {
     assert_eq!(answer["name"], "node-0");
     assert_eq!(answer["addr"], "10.0.0.1:6434");
     assert_eq!(answer["version"], "1.2.3");
-    assert_eq!(answer["protocol"], 3);
+    assert_eq!(answer["protocol"], 4);
     assert_eq!(answer["epoch"], 1_700_000_000_000_u64);
     assert_eq!(answer["state"], "alive");
     assert_eq!(answer["joined"], true);
@@ -44,7 +44,7 @@ fn status_as_text_has_a_line_for_each_value() {
         "name         node-0",
         "address      10.0.0.1:6434",
         "id           00000123456789ab",
-        "version      1.2.3 (protocol 3)",
+        "version      1.2.3 (protocol 4)",
         "incarnation  1700000000000.0",
         "state        alive, joined",
         "members      3 alive, 0 suspect, 0 failed, 0 left",

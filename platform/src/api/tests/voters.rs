@@ -52,28 +52,15 @@ fn council_is_fault_tolerant_while_the_live_voters_can_lose_one_more() {
     let mut world = founded_by(started(5), 0);
     assert_eq!(world.request_json("POST /v1/config?voters=5").0, 200);
     world.run_ms(60_000);
-    for (live, voters, is_tolerant) in
-        [(5, "5", true), (4, "5, live: 4", true), (3, "5, live: 3, not fault tolerant", false)]
-    {
-        // Only the first `live` nodes go on running.
-        world.keep_first(live);
-        world.run_ms(60_000);
-        assert_tolerance(&mut world, voters, is_tolerant);
-    }
-}
-
-#[test]
-fn leader_names_followers_that_do_not_reach_each_other() {
-    let mut world = founded(3, 0);
-    world.app.broken_way = Some((1, 2));
-    world.run_ms(25_000);
-    assert_tolerance(
-        &mut world,
-        "3, not fault tolerant; check the network between node-2, node-1",
-        false,
-    );
-    world.app.broken_way = None;
-    world.run_ms(3_000);
+    assert_tolerance(&mut world, "5", true);
+    // The leader replaces no voter in the first seconds.
+    world.keep_first(4);
+    world.run_ms(2_000);
+    assert_eq!(world.request_json("GET /v1/voters").1["fault_tolerant"], true);
+    world.keep_first(3);
+    world.run_ms(2_000);
+    assert_eq!(world.request_json("GET /v1/voters").1["fault_tolerant"], false);
+    world.run_ms(60_000);
     assert_tolerance(&mut world, "3", true);
 }
 
@@ -82,10 +69,10 @@ fn leader_names_a_follower_whose_disk_has_failed() {
     let mut world = founded(3, 0);
     world.app.hanging_disks = vec![2];
     assert_eq!(world.request_json("POST /v1/config?voters=3").0, 200);
-    world.run_ms(35_000);
+    world.run_ms(5_000);
     assert_tolerance(
         &mut world,
-        "3, not fault tolerant; check the disk and the network of node-2",
+        "3, not fault tolerant; node-2 is not ready",
         false,
     );
 }
@@ -103,7 +90,7 @@ fn lost_voter_without_a_replacement_is_removed_by_an_operator() {
         } else {
             // The other two members restart with empty member tables. So `forget` does not find the lost member.
             for at in [0, 1] {
-                let record = world.app.nodes[at].council().record().clone();
+                let record = world.app.nodes[at].record().clone();
                 restart(&mut world.app, at, &record, 1 - at);
             }
             world.run_ms(60_000);
@@ -149,6 +136,8 @@ fn leader_transfers_to_the_named_voter() {
     let mut client = world.connect();
     client.send(text.as_bytes());
     world.exchange(&mut client);
+    world.run_ms(20);
+    world.exchange(&mut client);
     assert_eq!(client.take_only_answer().text(), "10.0.0.1:6434 leads already\n");
     assert_eq!(world.request_json(&format!("POST /v1/transfer?to={:016x}", id(successor))).0, 202);
     world.run_ms(500);
@@ -183,8 +172,8 @@ fn every_node_can_show_and_change_the_constants() {
     // The requests go to node 0, which leads only if it is the founder.
     for founder in [0, 1] {
         let mut world = founded(4, founder);
-        let constants = json!({"lease_ms": 2_000, "promise_ms": 3_000, "drift_ppm": 500,
-            "heartbeat_ms": 500, "voters": 0});
+        let constants = json!({"lease_ms": 1_000, "promise_ms": 1_500, "drift_ppm": 500,
+            "heartbeat_ms": 250, "voters": 0, "claim_lease_ms": null});
         assert_eq!(world.request_json("GET /v1/config"), (200, constants.clone()));
         for (query, status, part) in [
             ("", 400, "say what to change"),
@@ -202,18 +191,18 @@ fn every_node_can_show_and_change_the_constants() {
             assert_eq!(given, status, "{query}: {answer}");
             assert!(answer["error"].as_str().unwrap().starts_with(part), "{query}: {answer}");
         }
-        let (_, answer) = world.request_json("POST /v1/config?lease_ms=1000");
-        let misfit = "give lease_ms=1000 promise_ms=3000 drift_ppm=500 heartbeat_ms=500 voters=0";
+        let (_, answer) = world.request_json("POST /v1/config?lease_ms=500");
+        let misfit = "give lease_ms=500 promise_ms=1500 drift_ppm=500 heartbeat_ms=250 voters=0";
         assert!(answer["error"].as_str().unwrap().ends_with(misfit), "{answer}");
-        let (status, answer) = world.request_json("POST /v1/config?lease_ms=2500&voters=3");
+        let (status, answer) = world.request_json("POST /v1/config?lease_ms=1200&voters=3");
         let mut changed = constants;
-        (changed["lease_ms"], changed["voters"]) = (2_500.into(), 3.into());
+        (changed["lease_ms"], changed["voters"]) = (1_200.into(), 3.into());
         assert_eq!((status, &answer), (200, &changed));
         world.run_ms(1_000);
         assert_eq!(world.request_json("GET /v1/config"), (200, changed));
     }
     let text = founded(1, 0).text("/v1/config");
-    assert!(text.starts_with("lease_ms      2000\npromise_ms    3000\n"), "{text}");
+    assert!(text.starts_with("lease_ms        1000\npromise_ms      1500\n"), "{text}");
 }
 
 /// The operator may set the right value next. A request that went on would undo that.
@@ -228,32 +217,27 @@ fn change_ends_when_its_client_has_gone() {
 }
 
 #[test]
-fn member_without_a_vote_asks_the_leader_for_the_constants() {
+fn member_without_a_vote_knows_the_constants_also_without_a_leader() {
     let mut cluster = started(4);
     cluster.nodes[1].found(START, Constants { voters: 1, ..Constants::DEFAULT }).unwrap();
     cluster.run(Duration::from_secs(12));
     let mut world = world(cluster);
-    assert!(!world.app.nodes[0].council().has_council());
+    assert!(!world.app.nodes[0].record().has_vote());
     assert_eq!(world.request_json("GET /v1/config").1["voters"], 1);
     assert_eq!(
         world.request_json("POST /v1/config?drift_ppm=400").1["voters"],
         1,
         "other constants stay"
     );
-    world.run_ms(100);
-    let constants = world.app.nodes[1].council().record().state.constants;
+    world.run_ms(2_000);
+    let constants = world.app.nodes[1].record().state.constants;
     assert_eq!(constants, Constants { voters: 1, drift_ppm: 400, ..Constants::DEFAULT });
     world.keep_first(1);
-    let (answer, ms) = world.request_with_time("GET /v1/config");
+    let (answer, ms) = world.request_with_time("POST /v1/config?voters=3");
     assert_eq!((answer.status, &json(&answer)["code"]), (409, &"no_leader".into()));
     assert!(answer.text().contains("the leader did not answer"), "{}", answer.text());
-    assert!((3_000..3_100).contains(&ms), "{ms} ms");
-    world.run_ms(60_000);
-    let plan = world.text("/v1/recover");
-    assert!(
-        plan.contains("\nIt would take lease_ms=2000, promise_ms=3000 and drift_ppm=500."),
-        "{plan}"
-    );
+    assert!((9_000..9_100).contains(&ms), "{ms} ms");
+    assert_eq!(world.request_json("GET /v1/config").1["drift_ppm"], 400);
 }
 
 #[test]
@@ -261,7 +245,7 @@ fn last_voter_recovers_the_council_by_force() {
     let mut world = founded(3, 0);
     let (_, plan) = world.request_json("GET /v1/recover");
     assert_eq!((&plan["possible"], plan["voters"].as_array().unwrap().len()), (&false.into(), 3));
-    let why = "a majority of the voters answers";
+    let why = "the cluster has a leader, so it needs no recovery";
     assert!(plan["trouble"].as_str().is_some_and(|it| it.starts_with(why)), "{plan}");
     let text = world.text("/v1/recover");
     assert!(text.contains(&format!("\nNo recovery here: {why}")), "{text}");
@@ -269,7 +253,6 @@ fn last_voter_recovers_the_council_by_force() {
         ("", 400, "GET /v1/recover shows which voters remain"),
         ("?force=0", 400, "GET /v1/recover"),
         ("?force=yes", 400, "GET /v1/recover"),
-        ("?force=1&without=10.0.0.2,node-2", 400, "without=ADDR,... takes up to 8 IP addresses"),
         ("?force=1", 409, why),
     ] {
         let (given, answer) = world.request_json(&format!("POST /v1/recover{query}"));
@@ -284,30 +267,16 @@ fn last_voter_recovers_the_council_by_force() {
     let there = plan["voters"].as_array().unwrap().iter().filter(|voter| voter["there"] == true);
     assert_eq!(there.count(), 1);
     let text = world.text("/v1/recover");
-    let advice = "
-This node finds too few voters to elect a leader. If the cluster runs at other
-addresses, join it: midge join HOST. If its founding claim begins with ended-,
-start a new node with --bootstrap-cmd. Otherwise, if the other voters are lost
-for good, or have no vote: midge recover --force, on one node only: the one with
-the greatest version at \"Accepted here\". That node is then the only voter. It
-leads as soon as earlier leases expire, and makes other members voters again.
-It would take lease_ms=2000, promise_ms=3000 and drift_ppm=500. It may have
-missed a change, so check all settings afterwards: midge config get
-";
-    assert!(text.contains("\nAccepted here: 1."), "{text}");
-    assert_eq!(text.match_indices('\n').nth(4).map(|(end, _)| &text[end..]), Some(advice));
+    assert!(text.ends_with("midge recover --force\n"), "{text}");
     let (status, answer) = world.request_json("POST /v1/recover?force=1");
     assert_eq!((status, answer), (202, json!({"recovering": true})));
-    world.run_ms(20);
-    assert!(!world.leads(0), "earlier leases have not expired");
-    let trouble = "no leader: this node is elected and waits for earlier leases to expire, for 4 s at most, \
-        and until the members have asked their seeds";
-    assert_eq!(world.request_json("GET /v1/leader").1["trouble"], trouble);
-    world.run_ms(3_600);
+    world.run_ms(1_400);
+    assert!(!world.leads(0), "earlier leases may last");
+    assert!(!world.trouble().contains("see midge status"), "{}", world.trouble());
+    world.run_ms(600);
     let (_, answer) = world.request_json("GET /v1/leader");
-    // The recovery has raised the generation, which begins at bit 40 of the token.
-    assert!(answer["valid"] == "yes" && answer["token"].as_u64() > Some(1 << 40), "{answer}");
-    assert!(world.request_json("GET /v1/voters").1["generation"].as_u64() > Some(0));
+    assert!(answer["valid"] == "yes" && answer["token"].as_u64() > Some(1), "{answer}");
+    assert_eq!(world.request_json("GET /v1/voters").1["generation"], 1);
 }
 
 #[test]
@@ -315,24 +284,10 @@ fn recovery_is_not_possible_until_silent_voters_have_failed() {
     let mut world = founded(3, 0);
     world.keep_first(1);
     world.run_ms(3_000);
-    let mut waits = 0;
-    loop {
-        let trouble = world.request_json("GET /v1/leader").1["trouble"].take();
-        let trouble = trouble.as_str().expect("nobody leads");
-        assert!(trouble.contains("; 1 of 3 answers, 2 needed; "), "{trouble}");
-        assert!(trouble.ends_with(". See: midge recover --plan"), "{trouble}");
-        let (_, plan) = world.request_json("GET /v1/recover");
-        if plan["possible"] == true {
-            break;
-        }
-        let why = "too few voters answer, but others may still be there: wait until they have failed. If no leader is \
-                   elected, see midge status on each voter. As a last resort, stop midge at the addresses of all \
-                   voters but one that works and has the greatest version, and recover the council there";
-        assert_eq!(plan["trouble"], why);
-        waits += 1;
-        world.run_ms(500);
-    }
-    assert!(waits > 2, "{waits}");
+    let (_, plan) = world.request_json("GET /v1/recover");
+    assert!(plan["trouble"].as_str().unwrap().starts_with("most voters are alive"), "{plan}");
+    world.run_ms(30_000);
+    assert_eq!(world.request_json("GET /v1/recover").1["possible"], true);
 }
 
 /// The only voter, node 2, is lost. Nodes 0 and 1 both recover the council.
@@ -359,14 +314,13 @@ fn two_recovered_councils_become_one() {
 
 /// The joint configuration has one old voter, node 2, and three new ones: nodes 0, 1 and 2. Node 2 is lost.
 #[test]
-fn summary_counts_old_and_new_voters_separately() {
+fn recovery_is_advised_without_a_majority_of_the_old_voters() {
     let mut cluster = started(3);
     cluster.nodes[0].found(START, Constants::DEFAULT).unwrap();
     cluster.run(Duration::from_secs(12));
     let voter = |at| Voter { id: id(at), address: address(at) };
-    let old = Configuration::of([voter(2)].into_iter().collect());
-    let joint = old.joint(&[0, 1, 2].map(voter).into_iter().collect()).unwrap();
-    let mut record = cluster.nodes[1].council().record().clone();
+    let joint = Configuration { old: [voter(2)].into(), new: [0, 1, 2].map(voter).into() };
+    let mut record = cluster.nodes[1].record().clone();
     record.state.configuration = joint;
     let restarted = [0, 1].map(|at| {
         record.node = id(at);
@@ -381,10 +335,8 @@ fn summary_counts_old_and_new_voters_separately() {
     cluster.nodes = restarted.into();
     cluster.run(Duration::from_secs(20));
     let mut world = world(cluster);
-    let (_, answer) = world.request_json("GET /v1/leader");
-    let why = "no leader: voters 10.0.0.3:6434, node-0, node-1; old voters: 0 of 1 answer, 1 needed; new \
-               voters: 2 of 3 answer, 2 needed; 10.0.0.3:6434 unreachable. See: midge recover --plan";
-    assert_eq!(answer["trouble"], why);
+    let why = world.trouble();
+    assert!(why.contains("10.0.0.3:6434 is unreachable") && why.contains("recover --plan"), "{why}");
     assert_eq!(world.request_json("GET /v1/recover").1["possible"], true);
     assert_eq!(world.request_json("GET /v1/voters").1["fault_tolerant"], false);
 }
@@ -401,77 +353,15 @@ pub(super) fn restart(cluster: &mut Cluster, at: usize, record: &Record, seed: u
 }
 
 #[test]
-fn voter_with_an_old_version_names_the_one_that_knows_more() {
-    let mut cluster = started(2);
-    cluster.nodes[0].found(START, Constants::DEFAULT).unwrap();
-    cluster.run(Duration::from_secs(12));
-    let mut record = cluster.nodes[0].council().record().clone();
-    for (at, voters) in [(0, [0, 1, 8]), (1, [1, 8, 9])] {
-        let voters = voters.map(|at| Voter { id: id(at), address: address(at) });
-        record.state.configuration = Configuration::of(voters.into_iter().collect());
-        (record.node, record.state.id.seq) = (id(at), record.state.id.seq + 2);
-        restart(&mut cluster, at, &record, 1 - at);
-    }
-    cluster.run(Duration::from_secs(30));
-    let trouble = world(cluster).request_json("GET /v1/leader").1["trouble"].take();
-    let advice = "; node-1 has a newer version. If this lasts, see midge status there";
-    assert!(trouble.as_str().unwrap().ends_with(advice), "{trouble}");
-}
-
-/// Node 0 is the only voter. It restarts with an old record, which lists three voters. Node 1 tells node 0
-/// about the newer configuration.
-#[test]
-fn plan_says_that_the_disk_of_the_only_voter_is_from_a_backup() {
-    let mut cluster = started(2);
-    cluster.nodes[0].found(START, Constants::DEFAULT).unwrap();
-    cluster.run(Duration::from_secs(12));
-    let mut record = cluster.nodes[0].council().record().clone();
-    let voters = [0, 8, 9].map(|at| Voter { id: id(at), address: address(at) });
-    record.state.configuration = Configuration::of(voters.into_iter().collect());
-    record.state.id.seq = 0;
-    restart(&mut cluster, 0, &record, 1);
-    cluster.run(Duration::from_secs(30));
-    let mut world = world(cluster);
-    let trouble = world.request_json("GET /v1/leader").1["trouble"].take();
-    let why = "no leader: voters node-0; 1 of 1 answers, 1 needed. See: midge recover --plan";
-    assert_eq!(trouble, why);
-    let plan = world.text("/v1/recover");
-    assert!(
-        plan.contains("\nThis node is the only voter, but its disk seems to be from a backup"),
-        "{plan}"
-    );
-    assert_eq!(world.request_json("POST /v1/recover?force=1").0, 202);
-    world.run_ms(10_000);
-    assert!(world.leads(0));
-}
-
-#[test]
 fn node_that_has_lost_its_vote_is_listed_without_one() {
     let mut cluster = started(2);
     cluster.nodes[0].found(START, Constants::DEFAULT).unwrap();
     cluster.run(Duration::from_secs(12));
-    let record = cluster.nodes[0].council().record().clone().without_vote(id(7)).unwrap();
+    let record = Record { node: id(7), ..cluster.nodes[0].record().clone() };
     restart(&mut cluster, 0, &record, 1);
     cluster.run(Duration::from_secs(20));
     let text = world(cluster).text("/v1/recover");
-    let row = "\nnode-0              10.0.0.1:6434         alive   no vote self ";
+    let row = "\nnode-0              10.0.0.1:6434         alive   no vote ";
     assert!(text.contains(row), "{text}");
 }
 
-/// Node 0 has lost its vote. Its record has an old configuration, in which the leader, node 1, had another id.
-#[test]
-fn transfer_through_a_former_voter_finds_the_new_id_of_the_leader() {
-    let mut cluster = started(2);
-    cluster.nodes[1].found(START, Constants { voters: 1, ..Constants::DEFAULT }).unwrap();
-    cluster.run(Duration::from_secs(12));
-    let mut record = cluster.nodes[1].council().record().clone();
-    let old = [(0, 0), (1, 9)].map(|(at, number)| Voter { id: id(number), address: address(at) });
-    record.state.configuration = Configuration::of(old.into_iter().collect());
-    record.state.id.seq = 0;
-    restart(&mut cluster, 0, &record.without_vote(id(7)).unwrap(), 1);
-    cluster.run(Duration::from_secs(12));
-    let mut world = world(cluster);
-    assert!(world.leads(1));
-    let leads_already = json!({"transferring": false, "from": "10.0.0.2:6434"});
-    assert_eq!(world.request_json("POST /v1/transfer?to=node-1"), (200, leads_already));
-}

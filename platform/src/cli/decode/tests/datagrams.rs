@@ -1,5 +1,9 @@
 //! Tests of what `midge decode` shows of a datagram and its sections.
 
+use midge::Address;
+use midge::council::*;
+use midge::wire::Builder;
+
 use super::*;
 
 #[test]
@@ -20,10 +24,8 @@ fn every_golden_datagram_is_decoded() {
     }
     seen.sort_unstable();
     seen.dedup();
-    let kinds = "a number,ack,answer,append,append-ack,ask,beacon,buckets,challenge,\
-                 change-from,claim-check,constants,details,ended,hello,inquiry,message-accept,message-ack,message-chunk,\
-                 message-connect,nack,page,page-request,ping,ping-req,pre-vote,pre-voted,\
-                 predecessor,refused,rumours,vote,voted,voter-limits";
+    let kinds = "a number,ack,buckets,challenge,council-note,council-request,details,hello,message-accept,\
+                 message-ack,message-chunk,message-connect,nack,page,page-request,ping,ping-req,refused,rumours";
     assert_eq!(seen.join(","), kinds);
     // The text has one line for each datagram, section and row.
     let (_, text) = run(vectors().as_bytes(), None, false);
@@ -36,99 +38,112 @@ fn every_golden_datagram_is_decoded() {
     assert_eq!(text.lines().count(), objects.len() + sections + count("rows"));
 }
 
-/// The output from the first section that begins with `section`, to the end of its datagram. Panics if no golden
-/// datagram has such a section.
-fn section_text(section: &str) -> String {
-    let (_, text) = run(vectors().as_bytes(), None, false);
-    let start = format!("  section {section}");
-    let from = text.find(&start).unwrap_or_else(|| panic!("no {section}"));
-    let rest = &text[from + 2..];
-    rest[..rest.find("\ndatagram").unwrap()].to_owned()
+/// The output for a section of the council, after its name and its length.
+fn explained(section: &Section) -> String {
+    let mut buffer = [0; 1_024];
+    let mut builder = Builder::new(&mut buffer);
+    assert!(builder.put_bytes(&ping()[..17]) && section.encode(&mut builder));
+    let text: String = builder.bytes().iter().map(|byte| format!("{byte:02x}")).collect();
+    let shown = lines(&text)[1..].join("\n");
+    assert!(shown.starts_with("  section council-"), "{shown}");
+    shown.split_once(", what ").expect(&shown).1.into()
 }
 
-#[test]
-fn council_sections_show_all_fields() {
-    let a_to_b = "cluster 1122334455667788, from a1a2a3a4a5a6a7a8, to b1b2b3b4b5b6b7b8";
-    let b_to_a = "cluster 1122334455667788, from b1b2b3b4b5b6b7b8, to a1a2a3a4a5a6a7a8";
-    for (section, fields) in [
-        ("pre-vote", format!("{a_to_b}, term 7, id_term 5, id_seq 300")),
-        ("pre-voted", format!("{b_to_a}, term 7, granted yes, id_term 5, id_seq 299")),
-        ("vote", format!("{a_to_b}, term 7, id_term 5, id_seq 300")),
-        (
-            "voted",
-            format!(
-                "{b_to_a}, term 7, granted yes, holder c1c2c3c4c5c6c7c8, holder_term 5, \
-                 value_hold_us 1500000, value_true_ns 1700000000000000000, floor_hold_us 250000, \
-                 floor_true_ns 0"
-            ),
-        ),
-        (
-            "append",
-            format!(
-                "{a_to_b}, term 100, number 10000000, id_term 100, id_seq 100, \
-                 committed_term 100, committed_seq 100, \
-                 promise_hold_us 2000000, promise_true_ns 1700000000000000000, floor_hold_us 0, \
-                 floor_true_ns 0"
-            ),
-        ),
-        (
-            "append-ack",
-            format!("{b_to_a}, term 100, bounded yes, number 10000000, id_term 100, id_seq 100"),
-        ),
-    ] {
-        assert_eq!(section_text(&format!("{section},")), format!("section {section}, {fields}"));
-    }
-    let joint = section_text(&format!("append, {a_to_b}, term 7, number 70000"));
-    let fields = ", lease_ms 10000, longest_promise_ms 20000, drift_ppm 1000, heartbeat_ms 2500, voters 3, \
-                  release_holder c1c2c3c4c5c6c7c8, release_term 5, release_hold_us 400000, \
-                  release_true_ns 1700000000000000001\n    \
-                  set old, id a1a2a3a4a5a6a7a8, addr 10.0.0.1:6434\n";
-    assert!(joint.contains(fields), "{joint}");
-    assert!(joint.ends_with("set new, id 00000000000000e1, addr [fe80::ffff:1234]:1"), "{joint}");
-    assert!(
-        section_text(&format!("append, {a_to_b}, term 7, stand yes")).ends_with("floor_true_ns 0")
+const TERM: Term = Term::from_token(7).unwrap();
+const VERSION: Version = Version { term: TERM, seq: 3 };
+const COUNCIL: CouncilId = CouncilId { recoveries: 2, id: 0xc1 };
+const CONSTANTS_TEXT: &str =
+    "lease_ms 1000, promise_ms 1500, drift_ppm 500, heartbeat_ms 250, voters 0";
+
+/// A state with a joint configuration, and the output for it.
+fn joint_state() -> (State, String) {
+    let voter = |id: u8| Voter { id: id.into(), address: Address::v4([10, 0, 0, id], 1) };
+    let state = State {
+        version: VERSION,
+        configuration: Configuration { old: [voter(1)].into(), new: [voter(2)].into() },
+        constants: Constants { claim_lease_ms: Some(0), ..Constants::DEFAULT },
+    };
+    let text = format!(
+        "version 7.3, {CONSTANTS_TEXT}, claim_lease_ms 0\n    \
+         set old, id 0000000000000001, addr 10.0.0.1:1\n    \
+         set new, id 0000000000000002, addr 10.0.0.2:1"
     );
-    // This call panics if no golden datagram has the section.
-    section_text(&format!("append-ack, {b_to_a}, term 7, resigns yes, number 1,"));
+    (state, text)
 }
 
 #[test]
-fn council_announcements_and_requests_show_all_fields() {
-    for (section, fields) in [
+fn messages_of_the_council_show_all_fields() {
+    let (state, state_text) = joint_state();
+    let beat = Beat { round: 4, sent_ms: 5, span_ms: 6, true_ns: 9 };
+    let beat_text = "round 4, sent_ms 5, span_ms 6, true_ns 9";
+    let append = Append {
+        beat,
+        has_committed: true,
+        leads: true,
+        elects: true,
+        dismisses: Mood::Stops,
+        state: Some(state),
+    };
+    let report =
+        Report { mood: Mood::Leaves, is_able: true, standing: Standing::Job, has_window: true };
+    for (body, what, fields) in [
+        (Body::PreVote { version: VERSION }, "pre-vote", "version 7.3"),
+        (Body::PreVoted { is_granted: true, stored: VERSION }, "pre-voted", "granted yes, version 7.3"),
+        (Body::Vote { version: VERSION, is_transfer: true }, "vote", "transfer yes, version 7.3"),
+        (Body::Voted { candidate: 2 }, "voted", "candidate 0000000000000002"),
         (
-            "beacon, cluster 1122334400000000",
-            ", leader_id c1c2c3c4c5c6c7c8, id_term 7, id_seq 302, longest_promise_ms 3000\n    \
-             leader yes, addr 10.0.0.1:6434\n    addr 10.0.0.2:6434\n    \
-             addr 192.168.255.254:65535",
+            Body::Append(append),
+            "append",
+            &format!("{beat_text}, has_committed yes, leads yes, elects yes, dismisses stops, {state_text}"),
         ),
         (
-            "beacon, cluster 1122334400000000, leader_id 0000000000000000",
-            ", id_term 7, id_seq 302, longest_promise_ms 3000\n    addr 10.0.0.1:6434",
+            Body::Ack(Ack { beat: Some(beat), stored: VERSION, report }),
+            "ack",
+            &format!("{beat_text}, version 7.3, mood leaves, able yes, has_window yes, standing job"),
         ),
-        ("ask, token 11121314, what confirm", ", for_ms 1500"),
-        ("ask, token 11121314, what transfer", ", to c1c2c3c4c5c6c7c8"),
-        (
-            "ask, token 11121314, what change",
-            ", lease_ms 10000, longest_promise_ms 20000, drift_ppm 1000, heartbeat_ms 2500, voters 3",
-        ),
-        (
-            "answer, token 11121314, outcome done",
-            ", term 7, lease_ms 2000, longest_promise_ms 3000, drift_ppm 500, heartbeat_ms 500, \
-             voters 0",
-        ),
-        (
-            "inquiry, cluster 0000000700000000",
-            ", from 0000000000000009, age_ms 1250, asking yes, reads_claim yes, knows_seeker yes",
-        ),
-        ("ended, cluster 0000000700000000", ", term 7, leases_ms 100, age_ms 5, final yes, news 0"),
-        ("voter-limits, lease_ms 960", ", least_term_secs 0"),
-        ("voter-limits, lease_ms 0", ", least_term_secs 1800000000"),
-        ("predecessor, cluster 0000000700000000", ", term 7"),
-        ("claim-check, cluster 0000000700000000", ", age_ms 5, step answer"),
-        ("change-from, id_term 7", ", id_seq 300"),
     ] {
-        assert_eq!(section_text(section), format!("section {section}{fields}"));
+        let message = Section::Message(Message { council: COUNCIL, from: 1, term: TERM, body });
+        let head = "council 00000000000000c1, recoveries 2, from 0000000000000001, term 7";
+        assert_eq!(explained(&message), format!("{what}, {head}, {fields}"));
     }
+}
+
+#[test]
+fn announcements_and_requests_of_the_council_show_all_fields() {
+    let (state, state_text) = joint_state();
+    let word = Some(Word { leader: 1, serial: 5, state });
+    let token = [1, 2, 3, 4];
+    let ask = |request| Section::Ask(Ask { token, version: VERSION, request });
+    let changes = Changes { voters: Some(5), ..Changes::default() };
+    let (outcome, constants) = (Err(ChangeError::Busy), Constants::DEFAULT);
+    for (section, text) in [
+        (
+            Section::Announcement(Announcement { council: COUNCIL, word, has_leader: true }),
+            &*format!(
+                "announcement, council 00000000000000c1, recoveries 2, has_leader yes, leader 0000000000000001, \
+                 serial 5, {state_text}"
+            ),
+        ),
+        (
+            Section::Intent(Intent { is_answer: false, founder: 1, list: 2 }),
+            "intent, founder 0000000000000001, list 0000000000000002",
+        ),
+        (ask(LeaderRequest::Confirm { for_ms: 9 }), "confirm, for_ms 9, token 01020304, version 7.3"),
+        (ask(LeaderRequest::Transfer { to: 2 }), "transfer, to 0000000000000002, token 01020304, version 7.3"),
+        (ask(LeaderRequest::Change(changes)), "change, voters 5, token 01020304, version 7.3"),
+        (
+            Section::Answered(Answered { token, outcome, term: TERM, constants }),
+            &format!("answered, token 01020304, refused {}, term 7, {CONSTANTS_TEXT}", ChangeError::Busy),
+        ),
+    ] {
+        assert_eq!(explained(&section), text);
+    }
+}
+
+#[test]
+fn section_of_the_council_that_no_node_can_have_sent_is_marked() {
+    let shown = lines(&format!("{PING} 3c 02 ff ff"));
+    assert_eq!(shown[2], "  section council-request, bytes 2, malformed yes");
 }
 
 #[test]
@@ -193,17 +208,9 @@ fn malformed_datagram_shows_its_error_and_offset() {
 
 #[test]
 fn key_notice_is_no_error() {
-    let (outcome, out) = run(format!("7f0000000002{}", "00".repeat(11)).as_bytes(), None, false);
+    let (outcome, out) = run(format!("7f0000000004{}", "00".repeat(11)).as_bytes(), None, false);
     assert_eq!(outcome, Ok(()));
-    assert!(out.contains("key_notice council"), "{out}");
-}
-
-#[test]
-fn source_probe_is_no_error() {
-    let text = format!("7e00000000010a0b0c0d{}", "00".repeat(7));
-    let (outcome, out) = run(text.as_bytes(), None, false);
-    assert_eq!(outcome, Ok(()));
-    assert!(out.contains("source_probe 0a0b0c0d") && out.contains("answer"), "{out}");
+    assert!(out.contains("key_notice yes"), "{out}");
 }
 
 #[test]
