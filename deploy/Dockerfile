@@ -1,7 +1,7 @@
 # The agent in an image without anything else. `make package` puts this file into target/package/image, with all it needs:
 #
 #   docker build --tag midge target/package/image
-#   docker run --detach --name midge --network host --stop-timeout 200 --volume midge:/var/lib/midge \
+#   docker run --detach --name midge --network host --stop-timeout 45 --volume midge:/var/lib/midge \
 #       --restart unless-stopped midge agent --bootstrap-members node-1,node-2,node-3
 #   docker exec midge midge members
 #

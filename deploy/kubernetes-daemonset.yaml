@@ -1,14 +1,11 @@
 # One agent on each machine of a Kubernetes cluster, for all programs there. Pods that use it mount /run/midge of the
 # machine, and need `supplementalGroups: [6434]` if they do not run as root. The agents use the network of the machine.
-# A config map decides which agent founds the cluster.
+# A config map has the claim. So if most voters or all machines are lost, there is a leader again after about 75 s.
 #
 #   kubectl apply -f kubernetes-daemonset.yaml && kubectl exec daemonset/midge -- midge members
 #
-# The command for the founding claim needs a shell and curl, so take the second image of Dockerfile. The namespace has
+# The command for the claim needs a shell and curl, so take the second image of Dockerfile. The namespace has
 # to admit pods with hostNetwork and hostPath.
-#
-# Keep the config map while the cluster lives. If all machines were replaced at the same time, delete it, so that the
-# new machines can start a new cluster: kubectl delete configmap midge-default
 #
 # To remove the cluster, first end its pods, which need their service account until then. At last, remove /var/lib/midge
 # on each machine:
@@ -57,7 +54,7 @@ spec:
         cluster-autoscaler.kubernetes.io/enable-ds-eviction: "true"
     spec:
       serviceAccountName: midge
-      terminationGracePeriodSeconds: 200 # a voter that leaves waits up to 3 minutes for its replacement
+      terminationGracePeriodSeconds: 45 # a voter hands over its vote in about a second, and in 30 s at most
       hostNetwork: true
       dnsPolicy: ClusterFirstWithHostNet
       securityContext:

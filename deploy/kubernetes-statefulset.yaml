@@ -1,5 +1,6 @@
 # Three pods that start a cluster together. They keep their votes when they restart, also at other addresses. Other pods
-# of the namespace can join with MIDGE_JOIN=midge and MIDGE_VOTER=never. Otherwise they may get the votes, and end with them.
+# of the namespace can join with MIDGE_JOIN=midge. If they have a state directory, as in the image of Dockerfile, also give
+# them MIDGE_VOTER=never: otherwise they may get the votes, and end with them.
 #
 #   kubectl apply -f kubernetes-statefulset.yaml && kubectl exec midge-0 -- midge members
 #
@@ -38,7 +39,7 @@ spec:
       labels: {app: midge}
     spec:
       automountServiceAccountToken: false
-      terminationGracePeriodSeconds: 200 # a voter that the quorum needs waits up to 150 s for other voters
+      terminationGracePeriodSeconds: 45 # a voter hands over its vote in about a second, and in 30 s at most
       securityContext:
         runAsUser: 65534
         runAsNonRoot: true

@@ -1,14 +1,9 @@
-# Pods that find each other through the service `midge`. A config map decides which one founds the cluster.
+# Pods that find each other through the service `midge`. A config map has the claim. So if most voters or all pods are
+# lost, there is a leader again after about 75 s.
 #
 #   kubectl apply -f kubernetes.yaml && kubectl exec deploy/midge -- midge members
 #
-# The command for the founding claim needs a shell and curl, so take the second image of Dockerfile.
-#
-# Keep the config map while the cluster lives. If you scale to zero, the last pod changes it, so that later pods can
-# start a new cluster. If all pods were deleted before they could leave, delete it, too:
-# kubectl delete configmap midge-default
-# But first make sure that their processes have ended. After `kubectl delete pod --force`, or if you have deleted a Node,
-# a pod that Kubernetes no longer lists may go on leading for 200 s, or for as long as its machine is cut off.
+# The command for the claim needs a shell and curl, so take the second image of Dockerfile.
 #
 # To remove the cluster, first end its pods, which need their service account until then:
 #
@@ -55,7 +50,7 @@ spec:
       labels: {app: midge}
     spec:
       serviceAccountName: midge
-      terminationGracePeriodSeconds: 200 # a voter waits up to 3 minutes until another one has replaced it
+      terminationGracePeriodSeconds: 45 # a voter hands over its vote in about a second, and in 30 s at most
       securityContext:
         runAsUser: 65534
         runAsNonRoot: true
@@ -68,7 +63,7 @@ spec:
         - {name: MIDGE_JOIN, value: midge}
         - {name: MIDGE_METRICS, value: "[::]:6435"} # also IPv4
         - {name: MIDGE_BOOTSTRAP_CMD, value: midge-claim-configmap}
-        # The state survives the container, but not the pod. So a pod that ends has to leave the cluster.
+        # A voter needs a state. It survives the container, but not the pod. So a pod that ends has to leave.
         - {name: MIDGE_STATE_DIR, value: /var/lib/midge}
         - {name: MIDGE_ON_TERM, value: leave}
         # After a power cut, the same pods return at other addresses. Nobody copies the state of a pod.
