@@ -172,12 +172,33 @@ func (a *Agent) Send(ctx context.Context, message []byte) ([]byte, error) {
 	return io.ReadAll(answer.Body)
 }
 
+// HoldTag gives this node a tag, such as "a=b", after a delay. It returns, and the tag goes, when the context ends.
+func (a *Agent) HoldTag(ctx context.Context, tag string, delay time.Duration) {
+	// The tag lasts as long as the connection. If the agent refuses it or restarts, this loop asks again.
+	for ; ; delay = time.Second {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(delay):
+		}
+		if answer, err := a.begin(ctx, "POST", "/v1/tags?hold=1&set="+url.QueryEscape(tag), nil); err == nil {
+			io.Copy(io.Discard, answer.Body)
+			answer.Body.Close()
+		}
+	}
+}
+
 // Work gets a fencing token. It has to end soon after its context is cancelled.
 type Work func(ctx context.Context, token uint64) error
 
 // WhileLeader waits until this node leads, then calls work. It cancels the context of work a quarter of a lease (0.25 s
-// by default) before another node can lead. The work has to end within this time.
+// by default) before another node can lead. The work has to end within this time. If this node can never lead, the
+// error says why.
 func (a *Agent) WhileLeader(ctx context.Context, work Work) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	// If the leader has no job, the leadership moves to a node with this tag. A job that ends at once must not move it.
+	go a.HoldTag(ctx, "leader-job=yes", 2*time.Second)
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()
 	next, err := a.Events(waiting)
@@ -185,8 +206,8 @@ func (a *Agent) WhileLeader(ctx context.Context, work Work) error {
 		return err
 	}
 	for {
-		leader, err := a.Leader(ctx)
-		if err != nil {
+		var leader Leader
+		if err := a.ask(ctx, "GET", "/v1/leader?job=1", &leader); err != nil {
 			return err
 		}
 		if leader.Valid != "yes" {

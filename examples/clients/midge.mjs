@@ -12,6 +12,7 @@ import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import http from 'node:http'
 import { buffer, json } from 'node:stream/consumers'
+import { finished } from 'node:stream/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
 
 const socketPath = process.env.MIDGE_API ?? '/run/midge/default.sock'
@@ -80,11 +81,36 @@ export async function send(message, wait = 10) {
 // Returns milliseconds on a clock that also counts the time for which the machine sleeps.
 const now = () => parseFloat(readFileSync('/proc/uptime', 'utf8')) * 1000
 
+// Gives this node a tag, `after` milliseconds from now, until the block or the program ends: `using _ = holdTag('a=b')`
+export function holdTag(tag, after = 0) {
+  const done = new AbortController()
+  const { signal } = done
+  const hold = async () => {
+    await sleep(after, null, { signal })
+    while (true) {
+      // The tag lasts as long as the connection. If the agent refuses it or restarts, this loop asks again.
+      const answer = begin('POST', `/v1/tags?hold=1&set=${encodeURIComponent(tag)}`, signal)
+      await answer.then(lines => finished(lines.resume())).catch(() => {})
+      await sleep(1000, null, { signal })
+    }
+  }
+  hold().catch(() => {})
+  return { [Symbol.dispose]: () => done.abort() }
+}
+
 // Waits until this node leads, then calls work(token, signal). The signal is aborted a quarter of a lease (0.25 s by
-// default) before another node can lead. The work has to end within this time.
+// default) before another node can lead. The work has to end within this time. Throws if this node can never lead.
 export async function whileLeader(work) {
+  // If the leader has no job, the leadership moves to a node with this tag. A job that ends at once must not move it.
+  using tag = holdTag('leader-job=yes', 2000)
+  const { token, end, confirm } = await firstPromise()
+  return await keep(token, end, confirm, work)
+}
+
+// Waits until the agent promises that this node leads.
+async function firstPromise() {
   for await (const _ of events()) {
-    while ((await leader()).valid == 'yes') {
+    while ((await ask('GET', '/v1/leader?job=1')).valid == 'yes') {
       const confirm = async timeout => {
         // An operator may change the lease at any time.
         const lease = (await ask('GET', '/v1/config', timeout)).lease_ms
@@ -93,7 +119,7 @@ export async function whileLeader(work) {
         return { token, end: valid == 'yes' ? asked + lease * 3 / 8 : 0 }
       }
       const { token, end } = await confirm()
-      if (end) return keep(token, end, confirm, work)
+      if (end) return { token, end, confirm }
       await sleep(100)
     }
   }

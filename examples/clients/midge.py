@@ -13,6 +13,7 @@ import contextlib
 import http.client
 import json
 import os
+import select
 import signal
 import socket
 import subprocess
@@ -104,11 +105,34 @@ def now():
 
 
 @contextlib.contextmanager
+def held_tag(tag, after=0):
+    """Gives this node a tag, `after` seconds from now, until the block or the program ends: `with held_tag("a=b"):`"""
+    done = threading.Event()
+
+    def run():
+        done.wait(after)
+        while not done.is_set():
+            # The tag lasts as long as the connection. If the agent refuses it or restarts, this loop asks again.
+            path = "/v1/tags?hold=1&set=" + urllib.parse.quote(tag, safe="")
+            with contextlib.suppress(*FAILURES), begin("POST", path) as answer:
+                while not done.wait(0.2):
+                    if select.select([answer], [], [], 0)[0] and not answer.read1():
+                        break
+            done.wait(1)
+
+    threading.Thread(target=run, daemon=True).start()
+    try:
+        yield
+    finally:
+        done.set()
+
+
+@contextlib.contextmanager
 def leadership():
     """Waits until this node leads: `with leadership() as (token, lost): ...`
 
     The event `lost` is set a quarter of a lease (0.25 s by default) before another node can lead. The work has to end
-    within this time.
+    within this time. Raises `Refused` if this node can never lead.
     """
     end = 0
 
@@ -120,15 +144,17 @@ def leadership():
         answer = ask("GET", f"/v1/leader?for={lease * 5 // 8}", timeout)
         return answer["token"], asked + lease * 3 / 8000 if answer["valid"] == "yes" else 0
 
-    for _ in events():
-        while not end and leader()["valid"] == "yes":
-            token, end = confirm()
-            if not end:
-                time.sleep(0.1)
-        if end:
-            break
-    with keep(token, end, confirm) as lost:
-        yield token, lost
+    # If the leader has no job, the leadership moves to a node with this tag. A job that ends at once must not move it.
+    with held_tag("leader-job=yes", after=2):
+        for _ in events():
+            while not end and ask("GET", "/v1/leader?job=1")["valid"] == "yes":
+                token, end = confirm()
+                if not end:
+                    time.sleep(0.1)
+            if end:
+                break
+        with keep(token, end, confirm) as lost:
+            yield token, lost
 
 
 @contextlib.contextmanager

@@ -87,8 +87,31 @@ send() {
     printf '%s\n' "$answer"
 }
 
+# hold_tag KEY=VALUE SECONDS: gives this node a tag, SECONDS from now, until `drop_tag` or the end of this script.
+hold_tag() {
+    (
+        sleep "$2"
+        request=
+        trap 'kill $request; exit' TERM
+        # The tag lasts as long as the connection. If the agent refuses it or restarts, this loop asks again.
+        while [ -d /proc/$$ ]; do
+            if [ ! -d "/proc/${request:-none}" ]; then
+                run=exec ask POST "/v1/tags?hold=1&set=$1" &
+                request=$!
+            fi
+            sleep 0.5
+        done
+        kill $request
+    ) >/dev/null 2>&1 3<&- &
+    tag_holder=$!
+}
+
+drop_tag() {
+    kill "$tag_holder" 2>/dev/null
+}
+
 # Waits until this node leads, then runs a command. Kills it a quarter of a lease (0.25 s by default) before another
-# node can lead.
+# node can lead. Fails if this node can never lead.
 lead() {
     # The agent promises that this node leads for 5/8 of a lease. Without another promise, the command is killed after
     # 3/8, a quarter of a lease before another node can lead. An operator may change the lease at any time.
@@ -99,19 +122,35 @@ lead() {
         # The promise counts from now on, and `renew` from a little earlier.
         later=$(($(now) - asked))
         answer=$(ask GET "/v1/leader?for=$((lease * 5 / 8))" --max-time "$1") || return
+        read_number token
+        if is_valid && [ "$number" = "$MIDGE_TOKEN" ]; then echo $((later + lease * 3 / 8)); fi
+    }
+    is_valid() {
         # The tags come first, and may have the same keys.
         valid=${answer##*'"valid":"'}
-        read_number token
-        [ "${valid%%\"*} $number" != "yes $MIDGE_TOKEN" ] || echo $((later + lease * 3 / 8))
+        [ "${valid%%\"*}" = yes ]
     }
+    # If the leader has no job, the leadership moves to a node with this tag. A job that ends at once must not move it.
+    hold_tag leader-job=yes 2
     subscribe
     until has_time; do
-        until valid=$(get /v1/leader .valid) && [ "$valid" = yes ]; do next_line; done
+        until answer=$(ask GET '/v1/leader?job=1' --max-time 10 2>/dev/null) && is_valid; do
+            case $answer in '{"error":'*'"code":"conflict"'*)
+                printf '%s\n' "$answer" >&2
+                unsubscribe
+                drop_tag
+                return 1
+            esac
+            next_line
+        done
         MIDGE_TOKEN=$(get /v1/leader .token) && renew 10
         has_time || sleep 0.1
     done
     unsubscribe
     keep "$@"
+    status=$?
+    drop_tag
+    return $status
 }
 
 # Waits for a lock, then runs a command. Kills it 1 s before another client can get the lock.
