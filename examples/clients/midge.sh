@@ -52,12 +52,13 @@ subscribe() {
 }
 
 unsubscribe() {
-    kill $subscription 2>/dev/null
+    kill "$subscription" 2>/dev/null
     exec 3<&-
 }
 
 # Waits for the next event. After 5 s without one, $line is empty.
 next_line() {
+    # shellcheck disable=SC2016 # the inner shell replaces it
     line=$(timeout 10 sh -c 'read -r line && printf "%s." "$line"' <&3) || {
         unsubscribe
         echo 'the agent has ended, or is silent' >&2
@@ -87,7 +88,8 @@ send() {
     printf '%s\n' "$answer"
 }
 
-# hold_tag KEY=VALUE SECONDS: gives this node a tag, SECONDS from now, until `drop_tag` or the end of this script.
+# hold_tag KEY=VALUE SECONDS: gives this node a tag, SECONDS from now, until `drop_tag` or the end of this script. The
+# tag has to be escaped as in a URL.
 hold_tag() {
     (
         sleep "$2"
@@ -96,7 +98,7 @@ hold_tag() {
         # The tag lasts as long as the connection. If the agent refuses it or restarts, this loop asks again.
         while [ -d /proc/$$ ]; do
             if [ ! -d "/proc/${request:-none}" ]; then
-                run=exec ask POST "/v1/tags?hold=1&set=$1" &
+                run='exec' ask POST "/v1/tags?hold=1&set=$1" &
                 request=$!
             fi
             sleep 0.5
@@ -159,7 +161,7 @@ lock() {
     shift
     folder=$(mktemp -d) || exit 1
     # In the background, because a signal has to end the request, too. Otherwise the agent would go on waiting.
-    run=exec ask PUT "$path?wait=3600" --max-time 3610 >"$folder/answer" &
+    run='exec' ask PUT "$path?wait=3600" --max-time 3610 >"$folder/answer" &
     request=$!
     trap 'kill $request' INT TERM
     wait $request

@@ -395,12 +395,6 @@ fn receive_response(source: &mut Source<'_>, sink: &mut BodySink<'_>) -> Result<
 }
 
 pub(super) fn print_error(verb: &str, text: &str) {
-    if text.starts_with("no such path") {
-        complain(format_args!(
-            "the agent is too old for this command; restart it with the present version of midge"
-        ));
-    } else {
-        let text = if text.is_empty() { "it gives no reason" } else { text };
-        complain(format_args!("the agent {verb}: {text}"));
-    }
+    let text = if text.is_empty() { "it gives no reason" } else { text };
+    complain(format_args!("the agent {verb}: {text}"));
 }

@@ -25,8 +25,8 @@ const INTERVAL: Duration = Duration::from_millis(200);
 /// the machine was paused.
 const RUNNING_INTERVAL: Duration = Duration::from_millis(100);
 
-/// How often the agent is asked while the command ends.
-const ENDING_INTERVAL: Duration = Duration::from_millis(50);
+/// How often the agent is asked while the command ends, and for the length of a lease.
+const SHORT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A certificate confirms that this node leads for some time. After this many certificates, the agent is asked again
 /// for the length of a lease, because an operator may have changed it.
@@ -62,9 +62,9 @@ enum Topic {
 pub(super) struct Leadership {
     requests: Requests,
     topic: Topic,
-    /// These requests may wait for other nodes, so they must not hold up the others, which show a disruption. They ask
-    /// for the length of a lease while the command runs, and for a successor while it ends.
-    slow: Requests,
+    /// These requests look for a successor while the command ends. They wait for other nodes, so they must not hold up
+    /// the others, which show a disruption.
+    successor: Requests,
     job_tag: JobTag,
     /// The number of disruptions in the last answer.
     disruptions: u64,
@@ -89,13 +89,13 @@ impl Leadership {
         Self {
             requests: Requests::new(path),
             topic: Topic::Leader,
-            slow: Requests::new(path),
+            successor: Requests::new(path),
             job_tag: JobTag::new(path, os::now()),
             disruptions: 0,
             is_disrupted: false,
             is_confirmed: false,
             lease_ms: 0,
-            shortest_span_ms: 0,
+            shortest_span_ms: u32::MAX,
             council_known_since: Instant::ZERO,
             certificates: 0,
             trouble: heapless::String::new(),
@@ -133,57 +133,20 @@ impl Leadership {
             Topic::LeadsFor(ms) => {
                 Duration::from_millis(ms.into()).scale(1, 8).min(RUNNING_INTERVAL)
             }
-            Topic::Disruptions => ENDING_INTERVAL,
+            Topic::Disruptions | Topic::LeaseLength => SHORT_INTERVAL,
             _ => INTERVAL,
         }
     }
 
-    /// Handles an error of the agent. While there is no leader, the agent may not know the length of a lease, but it
-    /// can say that this node does not lead. So if the agent cannot tell the length, the next request asks whether this
-    /// node leads. Without any [`Answer`], `midge lead` would give up after 10 s.
+    /// Handles an error of the agent, such as `busy`. A refused question must not keep the next ones from being asked:
+    /// without any [`Answer`], `midge lead` would end the command, or give up after 10 s.
     fn handle_refusal(&mut self, body: &mut [u8]) {
         set_trouble(&mut self.trouble, error_text(body));
-        if matches!(self.topic, Topic::Confirmation | Topic::CouncilAge | Topic::LeaseLength) {
-            self.topic = Topic::Leader;
-        }
-    }
-
-    /// Handles an answer to `GET /v1/config`; returns `None` if it is malformed. No request for a certificate may be
-    /// pending: its answer would count for the new span.
-    fn handle_config(&mut self, body: &[u8]) -> Option<()> {
-        self.lease_ms = number_after(body, b"\"lease_ms\":")? as u32;
-        self.shortest_span_ms = self.shortest_span_ms.min(self.lease_ms / 4);
-        self.topic = Topic::LeadsFor(self.longest_span_ms());
-        self.certificates = 0;
-        Some(())
-    }
-
-    /// Sends the next request, and reads the length of a lease again beside it if that is due.
-    fn send_requests(&mut self, now: Instant, space: &mut [u8; PAGE_BYTES]) -> Option<Answer> {
-        let needs_length = matches!(self.topic, Topic::LeadsFor(_));
-        // This also frees a descriptor, which the next request may need.
-        if self.topic != Topic::Disruptions
-            && let Some(received) = self.slow.receive(now, space)
-            && received.status == 200
-            && needs_length
-        {
-            self.handle_config(received.body);
-        }
-        let answer = self.send_request(now);
-        if needs_length && self.certificates >= CERTIFICATES_PER_CONFIG {
-            self.send_slow_request(now, "GET /v1/config");
-        }
-        answer
-    }
-
-    /// Sends a [slow](Self::slow) request that begins like this, if one is due.
-    fn send_slow_request(&mut self, now: Instant, start: &str) {
-        if self.slow.is_due(now) {
-            self.slow.next = now + INTERVAL;
-            let mut space = [0; REQUEST_BYTES];
-            // The other requests show whether the agent has ended.
-            self.slow.send(now, &start_request(&mut space, start), QUORUM_TIMEOUT + ANSWER_TIMEOUT);
-        }
+        self.topic = match self.topic {
+            Topic::LeaseLength if self.lease_ms > 0 => Topic::LeadsFor(self.longest_span_ms()),
+            Topic::Confirmation | Topic::CouncilAge | Topic::LeaseLength => Topic::Leader,
+            topic => topic,
+        };
     }
 
     /// Returns what this answer says about the lease; `None` if another request has to follow first.
@@ -199,15 +162,14 @@ impl Leadership {
             if let Some(known_ms) = number_after(body, b"\"known_ms\":") {
                 self.council_known_since = now - Duration::from_millis(known_ms);
             }
-            self.topic = Topic::LeaseLength;
+            (self.topic, self.shortest_span_ms) = (Topic::LeaseLength, u32::MAX);
             self.requests.next = now;
             return None;
         }
         if self.topic == Topic::LeaseLength {
-            self.handle_config(body)?;
-            self.shortest_span_ms = self.lease_ms / 4;
-            // That answer would be older.
-            self.slow.abandon();
+            self.lease_ms = number_after(body, b"\"lease_ms\":")? as u32;
+            self.shortest_span_ms = self.shortest_span_ms.min(self.lease_ms / 4);
+            (self.topic, self.certificates) = (Topic::LeadsFor(self.longest_span_ms()), 0);
             self.requests.next = now;
             return None;
         }
@@ -226,6 +188,9 @@ impl Leadership {
                 }
                 self.is_disrupted = false;
                 self.certificates += 1;
+                if self.certificates >= CERTIFICATES_PER_CONFIG {
+                    self.topic = Topic::LeaseLength;
+                }
                 // If no newer certificate comes, the command gets SIGTERM after half of the span, and has to end in the
                 // other half.
                 let certificate = Certificate::new(sent_at, span, span.scale(1, 2));
@@ -233,8 +198,7 @@ impl Leadership {
             }
             // An operator may have shortened the lease.
             Topic::StillLeader if leads && self.is_confirmed => {
-                self.topic = Topic::LeadsFor(self.longest_span_ms());
-                (self.certificates, self.requests.next) = (CERTIFICATES_PER_CONFIG, now);
+                (self.topic, self.requests.next) = (Topic::LeaseLength, now);
                 return None;
             }
             _ if leads => {
@@ -318,7 +282,7 @@ impl Lease for Leadership {
                 return Some(answer);
             }
         }
-        if self.requests.is_due(now) { self.send_requests(now, &mut space) } else { None }
+        if self.requests.is_due(now) { self.send_request(now) } else { None }
     }
 
     fn poll_timeout(&self) -> Instant {
@@ -354,15 +318,20 @@ impl Lease for Leadership {
     fn find_successor(&mut self, now: Instant) -> (bool, Instant) {
         if mem::replace(&mut self.topic, Topic::Disruptions) != Topic::Disruptions {
             self.requests.abandon();
-            self.slow.abandon();
         }
         self.poll(now);
         let mut space = [0; PAGE_BYTES];
-        let received = self.slow.receive(now, &mut space);
+        let received = self.successor.receive(now, &mut space);
         let is_found = received.is_some_and(|it| it.status == 200 && names_successor(it.body));
-        self.send_slow_request(now, "GET /v1/leader?confirm=1");
+        if self.successor.is_due(now) {
+            self.successor.next = now + INTERVAL;
+            let mut space = [0; REQUEST_BYTES];
+            let request = start_request(&mut space, "GET /v1/leader?confirm=1");
+            // The other requests show whether the agent has ended.
+            self.successor.send(now, &request, QUORUM_TIMEOUT + ANSWER_TIMEOUT);
+        }
         // The answer to that request does not wake the guard.
-        (is_found, self.requests.poll_timeout().min(now + ENDING_INTERVAL))
+        (is_found, self.requests.poll_timeout().min(now + SHORT_INTERVAL))
     }
 
     fn is_disrupted(&self) -> bool {
@@ -442,6 +411,13 @@ mod tests {
     }
 
     #[test]
+    fn known_lease_length_is_used_while_the_agent_refuses_to_tell_it_again() {
+        let mut leadership = Leadership { topic: Topic::LeaseLength, ..leading_with_lease(2_000) };
+        leadership.handle_refusal(&mut br#"{"error":"busy","code":"busy"}"#.to_vec());
+        assert_eq!(leadership.topic, Topic::LeadsFor(1_250));
+    }
+
+    #[test]
     fn refused_confirmation_remains_the_trouble_until_one_succeeds() {
         let mut leadership = Leadership { topic: Topic::Confirmation, ..new_leadership() };
         leadership.handle_refusal(&mut br#"{"error":"busy","code":"busy"}"#.to_vec());
@@ -471,7 +447,8 @@ mod tests {
     fn longer_lease_limits_the_requests_only_when_the_agent_has_granted_a_part_of_it() {
         for (is_granted, lease_ms) in [(false, 1_000), (true, 30_000)] {
             let mut leadership = leading_with_lease(1_000);
-            leadership.handle_config(br#"{"lease_ms":30000}"#);
+            leadership.topic = Topic::LeaseLength;
+            handle_answer(&mut leadership, r#""lease_ms":30000"#);
             if is_granted {
                 handle_answer(&mut leadership, YES);
             }

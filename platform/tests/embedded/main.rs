@@ -1,6 +1,8 @@
 //! Tests of [`Agent`]: agents that run in threads of a program, and not in processes of their own.
 
 mod awaiting;
+mod claim_store;
+mod jobs;
 
 use std::error::Error;
 use std::future::{Future, IntoFuture};
@@ -83,6 +85,32 @@ fn wait_for_leader(agent: &Agent, name: &str) {
     wait_for(agent, |event| matches!(event, Event::Leader(Some(leader)) if leader.name == name));
 }
 
+/// Waits until this agent certainly leads, and returns its fencing token.
+fn wait_for_lease(agent: &Agent) -> u64 {
+    eventually("the node leads", || agent.lead()).token()
+}
+
+fn eventually<T>(what: &str, mut find: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + LONG;
+    loop {
+        if let Some(found) = find() {
+            return found;
+        }
+        assert!(Instant::now() < deadline, "{what}");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
+/// Sends a request to the socket at `path`, and returns the whole answer.
+fn ask(path: &str, request: &str) -> String {
+    let mut stream = UnixStream::connect(path).expect("the agent listens");
+    let request = format!("{request} HTTP/1.0\r\nAccept: application/json\r\n\r\n");
+    stream.write_all(request.as_bytes()).expect("it reads");
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).expect("it answers");
+    answer
+}
+
 /// Waits for a future in this thread, without a runtime.
 fn block_on<T>(future: impl Future<Output = T>) -> T {
     struct Unpark(Thread);
@@ -139,7 +167,7 @@ fn agents_in_one_process_form_a_cluster() {
     others[0].remove_tag("grpc").expect("the tag is removed");
     wait_for(
         &others[1],
-        |event| matches!(event, Event::Member(member) if member.name == "second" && member.tags.is_empty()),
+        |event| matches!(event, Event::Member(member) if member.name == "second" && member.tag("grpc").is_none()),
     );
 
     others[0].leave().wait().expect("it leaves");
@@ -185,7 +213,10 @@ fn pair(directory: &Directory) -> (Agent, Agent) {
     let second = builder("second").join([address(&first, "first")]).tag("role", "web").start();
     let second = second.expect("it starts");
     wait_for_leader(&second, "first");
-    wait_for(&first, |event| matches!(event, Event::Member(member) if !member.tags.is_empty()));
+    wait_for(
+        &first,
+        |event| matches!(event, Event::Member(member) if member.tag("role").is_some()),
+    );
     (first, second)
 }
 
@@ -477,18 +508,10 @@ fn agent_in_a_program_answers_midge_commands() {
     let directory = Directory::new();
     let path = directory.path("api.sock");
     let agent = builder("first").api(&*path).start().expect("it starts");
-    let ask = |request| {
-        let mut stream = UnixStream::connect(&path).expect("the agent listens");
-        let request = format!("{request} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).expect("it reads");
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).expect("it answers");
-        answer
-    };
-    let answer = ask("GET /v1/status");
+    let answer = ask(&path, "GET /v1/status");
     assert!(answer.contains("first"), "{answer}");
     // If a command changes the tags, the program gets an event.
-    let answer = ask("POST /v1/tags?set=role=web");
+    let answer = ask(&path, "POST /v1/tags?set=role=web");
     assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
     wait_for(
         &agent,
@@ -515,19 +538,4 @@ fn agents_with_a_key_find_each_other() {
     let first = sealed("a").start().expect("it starts");
     let second = sealed("b").join([address(&first, "a")]).start().expect("it starts");
     wait_for(&second, |event| matches!(event, Event::Member(member) if member.name == "a"));
-}
-
-#[test]
-fn tag_is_refused_if_it_leaves_no_room_for_the_tag_of_keep_vote() {
-    let directory = Directory::new();
-    let agent = founder("first", &directory).keep_vote().start().expect("it starts");
-    // The tags then have 501 of 512 bytes. With `voter=auto`, the node needs `keep-vote=yes`, too.
-    for key in ["a", "b", "c", "d", "e"] {
-        agent.set_tag(key, &"x".repeat(if key == "e" { 96 } else { 95 })).expect("there is room");
-    }
-    assert_eq!(agent.set_tag("voter", "auto"), Err(TagError::Invalid));
-    agent.remove_tag("e").expect("the tag is removed");
-    agent.set_tag("voter", "auto").expect("there is room");
-    wait_for(&agent, |event| matches!(event, Event::Member(own) if own.tag("keep-vote").is_some()));
-    agent.shutdown().wait().expect("it stops");
 }

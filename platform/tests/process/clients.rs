@@ -13,11 +13,13 @@ use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 
 use crate::claims::{Claim, conflict};
-use crate::electing::{Council, now_us, voter};
+use crate::electing::{Council, LONG_LEASE, now_us, voter};
 use crate::harness::{
     Agent, Directory, Options, Running, command, eventually, reset_signals, skip, stderr, stdout,
     without_variables,
 };
+use crate::held_tags::wait_for_tag;
+use crate::lead_jobs::{NEVER_VOTERS, follower};
 use crate::mock_agent::{MockAgent, answer};
 use crate::runs::{log_runs, runs};
 
@@ -329,6 +331,39 @@ fn each_command_of_the_clients_works_with_real_agents() {
         others.clone().for_each(|agent| client.assert_fails(&mut jobs[agent]));
         // This panics if two nodes ran the command at the same time.
         client.runs("lead");
+    }
+}
+
+#[test]
+fn leadership_moves_to_the_only_node_with_a_job_of_a_client() {
+    let council = Council::found(3, LONG_LEASE);
+    for client in Client::all() {
+        let agent = &council.agents[follower(&council)];
+        let ran = client.directory.path("ran");
+        let script = format!(">{}; exec sleep 600", ran.display());
+        let job =
+            Job(Running::start(&mut client.command(agent.api(), &["lead", "sh", "-c", &script])));
+        eventually(&format!("{:?} runs the job", client.words), || {
+            if ran.exists() { Ok(()) } else { Err(agent.log()) }
+        });
+        wait_for_tag(agent, agent, "leader-job", Some("yes"));
+        // The signal reaches only the client, and not the processes that it has started.
+        kill(Pid::from_raw(job.0.id() as i32), Signal::SIGTERM).expect("it runs");
+        for observer in &council.agents {
+            wait_for_tag(observer, agent, "leader-job", None);
+        }
+    }
+}
+
+#[test]
+fn job_of_a_client_fails_on_a_node_that_can_never_vote() {
+    let clients = Client::all();
+    for (options, cause) in NEVER_VOTERS {
+        let council = Council::start(vec![voter(options)]);
+        for client in &clients {
+            let error = client.run(&council.agents[0], &["lead", "true"]).expect_err("it fails");
+            assert!(error.contains(cause), "{:?}: {error}", client.words);
+        }
     }
 }
 

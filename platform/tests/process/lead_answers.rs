@@ -2,7 +2,6 @@
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
-use std::{iter, mem};
 
 use crate::harness::{Running, command, eventually, midge, stderr, stdout, takes_less_than};
 use crate::mock_agent::{MockAgent, NO_ANSWER, answer};
@@ -52,8 +51,8 @@ fn command_is_killed_at_once_when_another_node_certainly_leads() {
     });
 }
 
-/// The node is cut off, so it leaves all requests unanswered that need another node. The pause is right after the
-/// request for the length of a lease is due, and before SIGTERM or after it.
+/// The node is cut off, so it leaves all requests unanswered that need another node. The pause is before SIGTERM or
+/// after it.
 #[test]
 fn command_is_killed_at_once_when_the_agent_has_noticed_a_pause() {
     for answers_before_pause in [0, 3] {
@@ -62,7 +61,7 @@ fn command_is_killed_at_once_when_the_agent_has_noticed_a_pause() {
             let agent = MockAgent::start(move |request| {
                 certificates += u32::from(request.start.contains("for="));
                 let leads = certificates <= CERTIFICATES_PER_CONFIG;
-                if certificates >= CERTIFICATES_PER_CONFIG && request.start.contains("conf") {
+                if certificates >= CERTIFICATES_PER_CONFIG && request.start.contains("confirm") {
                     return NO_ANSWER;
                 }
                 refusals += u32::from(!leads);
@@ -102,18 +101,11 @@ fn length_of_the_lease_is_read_again_while_the_command_runs() {
 }
 
 /// An operator has shortened the lease from 40 s to 4 s, so the agent refuses each request for a quarter of the old one.
-/// The first request for the new length gets no answer. It must not hold up the others, which would show a pause.
 #[test]
-fn shorter_lease_is_read_beside_the_other_requests() {
-    let (mut lease_ms, mut has_hung) = (40_000, false);
+fn shorter_lease_is_read_when_the_agent_refuses_the_old_one() {
+    let mut lease_ms = 40_000;
     let agent = MockAgent::start(move |request| {
         let asked = request.start.split_once("for=").and_then(|(_, ms)| ms.parse::<u32>().ok());
-        if request.start.contains("config")
-            && lease_ms == 4_000
-            && !mem::replace(&mut has_hung, true)
-        {
-            return NO_ANSWER;
-        }
         let body = match asked {
             Some(ms) if ms > lease_ms => {
                 r#"{"valid":"no","self":true,"trouble":"not so long"}"#.into()
@@ -128,10 +120,6 @@ fn shorter_lease_is_read_beside_the_other_requests() {
     let _lead =
         Running::start(&mut command(&["lead", "--api", &agent.api(), "--", "sleep", "100"]));
     agent.next("GET /v1/leader?for=25000");
-    let starts = iter::repeat_with(|| agent.next("GET ").start);
-    let before: Vec<_> = starts.take_while(|it| it != "GET /v1/config").collect();
-    assert!(before.iter().all(|it| it.starts_with("GET /v1/leader")), "{before:?}");
-    assert!(before.iter().filter(|it| it.ends_with("for=25000")).count() > 1, "{before:?}");
     eventually("midge asks for a part of the new lease", || {
         let start = agent.next("GET /v1/leader?for=").start;
         if start.ends_with("for=2500") { Ok(()) } else { Err(start) }

@@ -19,7 +19,9 @@ use crate::harness::{
     Agent, Options, Running, binary, eventually, reset_signals, stderr, without_variables,
 };
 use crate::lead::child_of;
-use crate::lead_status::{council_of_one, lead, pid_of, running, start_until_ready};
+use crate::lead_status::{
+    council_of_one, lead, pid_of, running, start_until_ready, without_council,
+};
 use crate::pauses::{pause, resume};
 
 #[test]
@@ -281,7 +283,8 @@ fn longer_lease_gives_the_running_command_more_time_to_end() {
 
 #[test]
 fn waiting_ends_at_sigterm_but_not_at_sigusr1() {
-    let agent = Agent::start(&Options::default());
+    let directory = Directory::new();
+    let agent = Agent::start(&without_council(&directory));
     for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP, Signal::SIGQUIT] {
         let mut lead = lead(&agent, &["--", "true"]);
         let mut lead = Running::start(lead.stderr(Stdio::piped()));

@@ -26,6 +26,12 @@ pub(crate) fn council_of_one() -> Council {
     council
 }
 
+/// The options of a node that could lead, but has no council.
+pub(crate) fn without_council(directory: &Directory) -> Options {
+    let more = vec![format!("--state-dir={}", directory.path("state").display())];
+    Options { api: Some(directory.path("api")), more, ..Options::default() }
+}
+
 /// Prepares `midge lead` with these arguments.
 pub(crate) fn lead(agent: &Agent, arguments: &[&str]) -> Command {
     let mut lead =
@@ -156,7 +162,8 @@ fn midge_lead_warns_of_a_command_that_it_may_not_kill() {
 
 #[test]
 fn midge_lead_stops_waiting_after_the_given_time() {
-    let agent = Agent::start(&Options::default());
+    let directory = Directory::new();
+    let agent = Agent::start(&without_council(&directory));
     for wait in ["0", "0.2", "200ms", "0.2s"] {
         let output = lead(&agent, &["--wait", wait, "--", "echo", "run"]).output().unwrap();
         assert_eq!(output.status.code(), Some(124), "{wait}: {}", stderr(&output));
@@ -189,17 +196,16 @@ fn midge_lead_stops_waiting_after_the_given_time() {
 #[test]
 fn midge_lead_waits_for_an_agent_that_comes_back() {
     let directory = Directory::new();
-    let options = || Options { api: Some(directory.path("api")), ..Options::default() };
-    let mut agent = Agent::start(&options());
+    let mut options = without_council(&directory);
+    let mut agent = Agent::start(&options);
     let mut lead = lead(&agent, &["--", "true"]);
     let mut lead = Running::start(lead.stderr(Stdio::piped()));
     let mut lines = BufReader::new(lead.stderr.take().unwrap()).lines().map(Result::unwrap);
     // This message shows that the agent has answered midge.
     assert!(lines.next().unwrap().contains("no council"));
     agent.crash();
-    let state = format!("--state-dir={}", directory.path("state").display());
-    let more = vec!["--bootstrap".into(), state];
-    let _leader = Agent::start(&Options { more, ..options() });
+    options.more.push("--bootstrap".into());
+    let _leader = Agent::start(&options);
     assert_eq!(lead.wait().unwrap().code(), Some(0), "the command has run");
 }
 

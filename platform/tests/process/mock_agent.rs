@@ -93,7 +93,9 @@ fn serve(
         let mut stream = stream.expect("a connection");
         // Some commands first connect without a request, to see whether an agent listens.
         let Some(request) = read_request(&stream) else { continue };
-        let (status, headers, body) = respond(&request);
+        // A job for the leader sends this request beside the others, at no certain point.
+        let holds_tag = request.start.starts_with("POST /v1/tags?hold=1");
+        let (status, headers, body) = if holds_tag { NO_ANSWER } else { respond(&request) };
         if status == NO_ANSWER.0 {
             waiting.push(stream);
             continue;
@@ -318,19 +320,6 @@ fn loss_of_the_permission_to_use_the_agent_is_reported() {
     set_mode(0o600);
     let why = "midge: this node does not lead: this user may not use the API of the agent";
     assert_eq!(first_line(&mut lead), why);
-}
-
-#[test]
-fn agent_without_locks_or_messages_is_reported_as_too_old() {
-    let agent = MockAgent::start(|_| answer(404, "{\"error\":\"no such path; see /v1\"}\n"));
-    let api = agent.api();
-    for arguments in
-        [&["lock", "a", "--api", &api, "--", "true"][..], &["inbox", "--exec=cat", "--api", &api]]
-    {
-        let output = command_with_default_signals(arguments).output().unwrap();
-        let error = stderr(&output);
-        assert!(error.contains("the agent is too old for this command"), "{arguments:?}: {error}");
-    }
 }
 
 /// Starts `midge inbox`, which runs `exec` for each message. The agent has one message, and gives `answers` to the POST
