@@ -11,6 +11,7 @@ use crate::http::{BindError, Buffers, LISTENERS, Server};
 use crate::logger::say;
 use crate::os;
 use crate::poll::{Event, Poll};
+use crate::tags::Holds;
 use crate::socket::SocketPath;
 
 /// The shortest time between two lines in the log about refused clients.
@@ -38,6 +39,7 @@ pub(super) struct ApiServer<'m> {
     pub(super) about: About,
     pub(super) events: &'m mut Events,
     pub(super) counters: Counters,
+    pub(super) holds: Holds,
     /// Whether the node has joined a cluster, started one, or learned of a leader since the agent started.
     pub(super) is_ready: bool,
     /// The number of refused clients in the last log line about them, and when the next such line may follow.
@@ -56,6 +58,7 @@ impl<'m> ApiServer<'m> {
         (buffers, events): (&'m mut Buffers, &'m mut Events),
         poll: &Poll,
         bound: Address,
+        holds: Holds,
     ) -> Result<Self, StartError> {
         let server = Server::new(listeners, buffers, poll, API)
             .map_err(|error| StartError::System("watch the API socket", error))?;
@@ -68,6 +71,7 @@ impl<'m> ApiServer<'m> {
             about: About { version: env!("CARGO_PKG_VERSION"), started: os::now(), bound },
             events,
             counters: Counters::default(),
+            holds,
             is_ready: false,
             refusals_logged: (0, Instant::ZERO),
             socket_path,

@@ -1,120 +1,109 @@
-//! When the program of `--bootstrap-cmd` runs. `founding_claim` says what a run has to do.
-//!
-//! The program runs about once a minute while there is no leader, and more often at first. It also runs once when this
-//! node has learned of a council with a leader, and when `founding_claim` needs the claim for another reason, such as
-//! before this node leads or leaves.
+//! Runs the program of `--bootstrap-cmd` for each call of the claim store. No other program delays it.
 
-use midge::{Duration, Instant, Node};
+use core::fmt::{self, Write as _};
 
-use super::founding_claim::{Due, FoundingClaim, Run, RunResult};
-use super::pauses::{ASK_PAUSE, JitterBits, doubling_pause, with_jitter};
-use super::voting::Voting;
+use midge::council::ClaimCall;
+use midge::{Instant, Node};
+use nix::unistd::Pid;
 
-/// The pause if the program has to run soon, or if this node is leaving or waits for the program before it leads.
-const SHORT_PAUSE: (Duration, JitterBits) = (Duration::from_secs(1), 0);
+use super::claim_answers::ClaimAnswers;
+use super::variables::{VARIABLES_BYTES, write_for_command};
+use super::{Job, PROGRAM, Settings};
+use crate::child::{CommandLine, Ended, Limits, Program, Task};
+use crate::http::TextBuffer;
+use crate::os::{Reason, Strings};
+use crate::poll::Poll;
+use crate::socket::SocketPath;
 
-/// The pause while this node or another one waits for a reading of the claim, but not urgently.
-const UNREAD_CLAIM_PAUSE: (Duration, JitterBits) = (Duration::from_secs(5), 20);
+/// The values of `MIDGE_EVENT_KIND`.
+const READ: &str = "bootstrap_check";
+const SWAP: &str = "bootstrap";
 
-/// The shortest [`leaderless_pause`], and its jitter of up to 4.2 s.
-const FIRST_LEADERLESS_PAUSE: (Duration, JitterBits) = (Duration::from_secs(10), 22);
+/// Room for the output. A program that writes more gets SIGTERM.
+pub(super) type Output = [u8; 4_096];
 
 #[derive(Debug)]
-pub(super) struct ClaimCommand {
-    /// How often the program has run since this node last knew a council.
-    runs_without_council: u32,
-    /// How often it has failed in a row when it had to name a founder.
-    founding_failures: u32,
-    /// When a run has last failed, or could not start.
-    failed_at: Instant,
+pub(super) struct ClaimCommand<'m> {
+    command: Option<CommandLine>,
+    environment: Strings,
+    api: SocketPath,
+    pub(super) task: Task,
+    output: &'m mut Output,
 }
 
-impl ClaimCommand {
-    pub(super) const NEW: Self =
-        Self { runs_without_council: 0, founding_failures: 0, failed_at: Instant::ZERO };
-
-    /// Notes that this node knows a council.
-    pub(super) const fn note_council(&mut self) {
-        self.runs_without_council = 0;
+impl<'m> ClaimCommand<'m> {
+    pub(super) fn new(settings: &Settings, api: SocketPath, output: &'m mut Output) -> Self {
+        Self {
+            command: settings.commands[Job::FoundingClaim as usize],
+            environment: settings.environment,
+            api,
+            task: Task::default(),
+            output,
+        }
     }
 
-    /// Notes that a run has failed, or could not start.
-    pub(super) const fn note_failure(&mut self, now: Instant) {
-        self.failed_at = now;
-    }
-
-    /// Whether a run has failed after this instant, or could not start.
-    pub(super) fn has_failed_after(&self, at: Instant) -> bool {
-        self.failed_at > at
-    }
-
-    /// Returns the run that has to start now, if any, and the pause until the next call.
-    pub(super) fn plan<const N: usize>(
+    /// Starts the program if the node has a call.
+    pub(super) fn run<const N: usize>(
         &mut self,
         now: Instant,
-        node: &Node<N>,
-        voting: &Voting,
-    ) -> (Option<Run>, (Duration, JitterBits)) {
-        let run = match voting.claim_due(now, node) {
-            Due::No => return (None, ASK_PAUSE),
-            Due::Soon => return (None, SHORT_PAUSE),
-            Due::Now(run) => run,
-        };
-        let claim = &voting.claim;
-        let pause = if claim.is_urgent() || node.is_shutting_down() && !claim.waits_as_voter(node) {
-            SHORT_PAUSE
-        } else if claim.is_outstanding()
-            || claim.may_delay_founder(node)
-            || node.hears_former_council(now)
-            || node.is_asked_for_claim(now)
-        {
-            UNREAD_CLAIM_PAUSE
-        } else if node.knows_council() {
-            ASK_PAUSE
-        } else {
-            doubling_pause(self.runs_without_council)
-        };
-        self.runs_without_council = self.runs_without_council.saturating_add(1);
-        (Some(run), pause)
-    }
-
-    /// Passes the result of a run on to the `claim`. After a failure, or without a leader, it also changes the time of
-    /// the `next_run`.
-    pub(super) fn finish_run(
-        &mut self,
-        now: Instant,
-        result: RunResult,
-        claim: &mut FoundingClaim,
-        next_run: &mut Instant,
+        poll: &Poll,
+        node: &mut Node<N>,
+        answers: &mut ClaimAnswers,
     ) {
-        let (has_failed, founds) = (result.answer.is_err(), Run::founds(result.kind));
-        claim.set_result(result);
-        if has_failed {
-            self.note_failure(now);
+        self.task.handle_timeout(now);
+        let Some(command) = self.command else { return };
+        let Some(call) = node.poll_claim(now) else { return };
+        let mut variables = [0; VARIABLES_BYTES];
+        let mut variables = TextBuffer::new(&mut variables);
+        answers.kind = if call == ClaimCall::Read { READ } else { SWAP };
+        write_for_command(node, answers.kind, self.api, &mut variables);
+        if let ClaimCall::Swap { old, new } = call {
+            // Writing to a text buffer cannot fail.
+            let _ = write!(variables, "MIDGE_EVENT_ID={new}\0MIDGE_EVENT_REPLACES={old}\0");
         }
-        let after = |(pause, jitter)| with_jitter(now + pause, jitter);
-        if !has_failed {
-            self.founding_failures = 0;
-        } else if claim.is_outstanding() {
-            // The run may have hung for longer than its pause.
-            *next_run = after(UNREAD_CLAIM_PAUSE);
-        } else if founds {
-            // The run may have written the claim. All nodes then wait for this one, so it soon asks again, however long
-            // it has waited for another founder before.
-            *next_run = after(doubling_pause(self.founding_failures)).min(*next_run);
-            self.founding_failures = self.founding_failures.saturating_add(1);
+        let (variables, environment) = (variables.written(), self.environment);
+        let program = Program { command, input: &[], variables, environment };
+        let limits = Limits { time: ClaimAnswers::time_limit(node), output_bytes: self.output.len() };
+        if let Err(error) = self.task.start(&program, limits, now, poll, PROGRAM) {
+            answers.handle(now, node, Err(&format_args!("cannot start it: {}", Reason(error))));
         }
-        if let Some(time) = claim.time_without_leader(now).filter(|_| !founds) {
-            *next_run = after(leaderless_pause(time)).min(*next_run);
-        }
+    }
+
+    pub(super) fn handle_output(&mut self, now: Instant) {
+        self.task.handle_output(now, self.output);
+    }
+
+    /// Handles the end of a child process, if that is the program.
+    pub(super) fn handle_end<const N: usize>(
+        &mut self,
+        now: Instant,
+        (pid, ended): (Pid, Ended),
+        node: &mut Node<N>,
+        answers: &mut ClaimAnswers,
+    ) {
+        let Some(outcome) = self.task.handle_end(now, pid, ended, self.output) else { return };
+        let entry = entry_in(&self.output[..outcome.written]);
+        let answer: Result<_, &dyn fmt::Display> = if !outcome.what.is_empty() {
+            Err(&outcome)
+        } else if entry.is_empty() && answers.kind == SWAP {
+            Err(&"it printed no entry after a write")
+        } else {
+            Ok(entry)
+        };
+        answers.handle(now, node, answer);
+    }
+
+    /// Kills the program, because the node has started anew or has ended, and needs no answer.
+    pub(super) fn abandon(&mut self) {
+        self.task = Task::default();
     }
 }
 
-/// The pause after a run when the council has had no leader for this `time`. The council may end meanwhile, or the run
-/// may have failed. All members read the claim then, so the pause grows.
-fn leaderless_pause(time: Duration) -> (Duration, JitterBits) {
-    let (least, jitter) = FIRST_LEADERLESS_PAUSE;
-    (time.scale(1, 2).max(least), jitter)
+/// The first line of the output, less a last word `replaces`.
+fn entry_in(output: &[u8]) -> &str {
+    let line = output.trim_ascii_start().split(|byte| *byte == b'\n').next().unwrap_or_default();
+    let line = str::from_utf8(line.trim_ascii_end()).unwrap_or("?");
+    line.strip_suffix(" replaces").unwrap_or(line).trim_ascii_end()
 }
 
 #[cfg(test)]
@@ -122,10 +111,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pause_without_a_leader_grows() {
-        for row in [[12, 10], [50, 25], [200, 100]] {
-            let [time, pause] = row.map(Duration::from_secs);
-            assert_eq!(leaderless_pause(time).0, pause, "{row:?}");
+    fn entry_is_the_first_line_without_blanks_and_the_word_replaces() {
+        for (output, entry) in [
+            (&b""[..], ""),
+            (b" \n", ""),
+            (b"\n ab v2-0 challenged \r\nmore\n\xff", "ab v2-0 challenged"),
+            (b"ab  replaces\n", "ab"),
+            (b"# no comment\n", "# no comment"),
+            (b"ab\xff\n", "?"),
+        ] {
+            assert_eq!(entry_in(output), entry);
         }
     }
 }

@@ -3,12 +3,15 @@
 
 use core::mem;
 
+use log::Level;
 use midge::{Duration, Instant, Node};
 
 use super::settings::ClockSettings;
 use crate::api::TrueTime;
 use crate::api::clock::ClockState;
 use crate::clock::VM_CLOCK_PATH;
+use crate::clock::disruptions::Disruption;
+use crate::logger::say;
 
 /// How often the clock is read.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -49,6 +52,25 @@ impl ClockWatch {
             let is_there = self.time.source().is_some();
             self.next_read = now + if is_there { INTERVAL } else { SEARCH_INTERVAL };
         }
+    }
+
+    /// Passes a reading of the clock to the node, and logs a disruption. Call this before the node handles input.
+    pub(super) fn read<const N: usize>(&mut self, node: &mut Node<N>) {
+        self.time.refresh(node);
+        let Some(disruption) = self.time.take_disruption() else { return };
+        let (word, ms) = match disruption {
+            Disruption::Migrated => ("migrated", 0),
+            Disruption::Paused => ("paused", 0),
+            Disruption::Restored => ("restored", 0),
+            Disruption::Suspected => ("suspected", 0),
+            Disruption::Slept(time) => ("slept", time.as_millis()),
+        };
+        let note = if disruption == Disruption::Restored && node.record().has_vote() {
+            "this voter is from a snapshot. If it has also run since that was taken, its old vote can make two leaders"
+        } else {
+            "this node cannot lead until all earlier leases are over"
+        };
+        say(Level::Warn, format_args!("disruption={word} slept_ms={ms} note=\"{note}\""));
     }
 
     /// Whether the state of the clock has changed since the last call.

@@ -6,29 +6,34 @@
 
 use core::fmt;
 
+use heapless::String;
 use log::Level;
 use midge::council::Now;
+use midge::limits::TAGS_BYTES;
 use midge::node::WithParts;
-use midge::{Address, Duration, Event, Instant, Node, lock};
+use midge::{Address, Duration, Instant, Node, lock};
 use nix::errno::Errno;
 
 use super::api_server::ApiServer;
 use super::children::Children;
-use super::claim_log::ClaimLog;
+use super::claim_answers::{ClaimAnswers, log_kept_claim};
+use super::founding::Founding;
+use super::lease_log::LeaseLog;
+use super::readiness::Readiness;
 use super::clock::ClockWatch;
-use super::joining::{HURRY_TIME, Joining, is_in_a_hurry};
+use super::joining::Joining;
 use super::networks::allows;
 use super::signals::{Request, Signals};
 use super::systemd::Manager;
 use super::udp::{Buffer, Received, Sent, Udp};
-use super::voting::Voting;
+use super::voting::{Voting, log_departure};
 use super::{
-    CAPACITY, DISK, EMBEDDER, Embedder, NAMES, PROGRAM, SIGNALS, Settings, StartError, UDP,
+    Bootstrap, CAPACITY, DISK, EMBEDDER, Embedder, NAMES, PROGRAM, SIGNALS, Settings, StartError, UDP,
     log_lines, start_node_with_locks,
 };
 use crate::address::can_send_to;
 use crate::api::events::Kind;
-use crate::api::{Api, KeptVote};
+use crate::api::{Api, VotingStatus};
 use crate::arena::allocations;
 use crate::keys::SessionWatch;
 use crate::keys::orders::KeyOrders;
@@ -52,7 +57,7 @@ pub(crate) enum Halt {
     /// SIGINT came after the node had left, while the agent still waited for its programs to end.
     ProgramsInterrupted,
     Wait(Errno),
-    /// The node could not start again at another address, or with another id.
+    /// The node could not start again at another address.
     Restart(StartError),
 }
 
@@ -101,9 +106,10 @@ pub(crate) struct Driver<'s, E> {
     /// Whether the node leaves at SIGTERM, or only stops.
     pub(super) leaves_on_sigterm: bool,
     pub(super) asked: Asked,
-    pub(super) claim_log: ClaimLog,
-    /// The last value of [`Node::inquires_since`].
-    pub(super) inquires_since: Instant,
+    pub(super) founding: Founding<'s>,
+    pub(super) claim: ClaimAnswers,
+    pub(super) readiness: Readiness,
+    pub(super) lease_log: LeaseLog,
     /// The node has left or stopped. The agent only waits for its programs to end.
     pub(super) has_stopped: bool,
 }
@@ -138,7 +144,7 @@ impl<E: Embedder> Driver<'_, E> {
             self.wait(&mut events)?;
             let woken = os::now();
             // The node has to notice a pause of the machine before it handles input.
-            self.voting.read_clock(&mut self.clock, self.node)?;
+            self.clock.read(self.node);
             self.handle_events(&events);
             self.receive(&mut incoming);
             self.handle_timeout();
@@ -147,8 +153,8 @@ impl<E: Embedder> Driver<'_, E> {
             self.serve();
             if E::IS_PROCESS {
                 let events = &self.api.events;
-                let node = (&*self.node, &*self.joining.seeds);
-                self.children.advance(os::now(), node, &mut self.voting, events, &self.poll);
+                let seeks_founders = self.founding.seeks_founders(self.node);
+                self.children.advance(os::now(), self.node, seeks_founders, events, &self.poll);
             }
             self.join()?;
             if E::IS_PROCESS {
@@ -163,7 +169,6 @@ impl<E: Embedder> Driver<'_, E> {
         }
         // A client that told the node to leave gets the rest of its answer.
         self.serve();
-        self.voting.finish(&mut self.poll, self.joining.state_dir());
         Ok(())
     }
 
@@ -172,7 +177,7 @@ impl<E: Embedder> Driver<'_, E> {
     }
 
     /// Returns whether the loop may end: the node has left or stopped, and the agent's programs have ended or used up
-    /// their time. As soon as the node has left or stopped, this call also ends the node's leadership.
+    /// their time.
     fn has_ended(&mut self) -> bool {
         let now = os::now();
         if !self.has_stopped {
@@ -180,17 +185,12 @@ impl<E: Embedder> Driver<'_, E> {
             if !self.has_stopped {
                 return false;
             }
-            // The answer to a leave says whether the node has kept the founding claim.
-            self.run_claim(now);
-            // This node may still lead. Hooks and clients have to hear that its leadership ends.
-            self.node.stop_leading(now);
+            log_departure(self.node);
+            log_kept_claim(self.node);
             if self.node.has_left() {
                 // A node that has left cannot renew the leases of its locks, and the loop does not wake up when they
                 // end. So the clients lose their locks at once.
                 self.locks.lose_leases();
-                if let Some(kept) = KeptVote::of(self.node) {
-                    say(Level::Warn, format_args!("vote=kept note=\"{kept}\""));
-                }
                 self.api.wake();
             }
             self.lose_messages();
@@ -254,9 +254,8 @@ impl<E: Embedder> Driver<'_, E> {
             }
             match self.udp.receive(incoming) {
                 Received::Nothing => self.udp.is_readable = false,
-                Received::Datagram(from, len) if !allows(self.udp.allowed, from) => {
-                    self.node.handle_not_allowed(os::now(), from, &incoming[..len]);
-                    self.flush();
+                Received::Datagram(from, _) if !allows(self.udp.allowed, from) => {
+                    self.node.note_not_allowed();
                 }
                 Received::Datagram(from, len) => {
                     // The machine may have been paused since the last datagram. With the old clock reading, a former
@@ -314,8 +313,8 @@ impl<E: Embedder> Driver<'_, E> {
             return;
         }
         self.update_counters();
-        let voting = self.voting.status(now, self.node, !self.has_stopped);
-        let ApiServer { server, has_work, about, events, counters, is_ready, .. } = &mut self.api;
+        let voting = self.voting_status(now);
+        let ApiServer { server, has_work, about, events, counters, holds, is_ready, .. } = &mut self.api;
         let mut api = Api {
             node: self.node,
             seeds: self.joining.seeds,
@@ -326,6 +325,7 @@ impl<E: Embedder> Driver<'_, E> {
             events,
             true_time: &mut self.clock.time,
             counters,
+            holds,
             voting: &voting,
             ready: *is_ready
                 && !voting.awaits_disk
@@ -347,6 +347,26 @@ impl<E: Embedder> Driver<'_, E> {
         self.flush();
     }
 
+    fn voting_status(&self, now: Instant) -> VotingStatus {
+        let Self { node, voting, readiness, founding, .. } = self;
+        let council = &self.settings.council;
+        let has_claim_store = council.bootstrap == Bootstrap::FoundingClaim;
+        VotingStatus {
+            disk: voting.trouble(),
+            awaits_disk: readiness.awaits_disk(now, node, voting),
+            awaits_clock: readiness.awaits_clock(node),
+            awaits_council: readiness.awaits_council(now, node, has_claim_store),
+            awaits_replacement: readiness.awaits_replacement(now, node, voting.former_id),
+            new_id: voting.new_id,
+            is_running: !self.has_stopped,
+            not_founding: founding.error,
+            awaits_founders: founding.awaits_founders(node),
+            claim_fails: self.claim.fails,
+            constants: council.constants,
+            council_since: readiness.council_since(),
+        }
+    }
+
     fn update_counters(&mut self) {
         let counters = &mut self.api.counters;
         counters.http = self.api.server.stats();
@@ -360,23 +380,8 @@ impl<E: Embedder> Driver<'_, E> {
 
     /// Updates the seeds and the advertised address, and founds a council if the options say so.
     fn join(&mut self) -> Result<(), StartError> {
-        let awaits_founders = self.voting.awaits_founders();
-        let now = os::now();
-        let inquires_since = self.node.inquires_since();
-        if inquires_since.is_some_and(|at| core::mem::replace(&mut self.inquires_since, at) != at) {
-            // The sources may name a cluster that has replaced this node's own while the node was away.
-            self.joining.start_over(now);
-            self.children.ask_for_seeds_again(now);
-        }
-        self.joining.run(now, &self.poll, self.node, &self.udp, awaits_founders);
-        let awaits_command = || E::IS_PROCESS && self.children.awaits_seeds(self.joining.seeds);
-        let is_failing =
-            is_in_a_hurry(now, self.node) && (self.joining.awaits_seeds() || awaits_command());
-        // A slow run of the command is no failure yet.
-        let is_slow = |at| awaits_command() && self.children.seeks_seeds_since(at + HURRY_TIME);
-        if is_failing || inquires_since.is_some_and(is_slow) {
-            self.node.wait_for_seeds(now);
-        }
+        let (now, seeks_founders) = (os::now(), self.founding.seeks_founders(self.node));
+        self.joining.run(now, &self.poll, self.node, &self.udp, seeks_founders);
         if let Some(address) = self.joining.choose_better_address(self.node) {
             self.restart_node(address, "the route to other machines is known now")?;
             return self.join();
@@ -384,31 +389,31 @@ impl<E: Embedder> Driver<'_, E> {
         if let Some(address) = self.joining.choose_reachable_address(now, self.node, &self.voting) {
             self.joining.add_members(self.node);
             self.give_up_leases();
-            self.joining.note_move(self.node, address);
             self.restart_node(address, "the addresses or the routes of the machine have changed")?;
             return self.join();
         }
-        self.run_claim(now);
-        self.voting.found(now, &self.joining, &self.settings.council.founders, self.node);
+        self.founding.run(now, &self.joining, self.node);
+        self.call_claim_store();
         self.flush();
         Ok(())
     }
 
-    fn run_claim(&mut self, now: Instant) {
-        let council_since = self.voting.note_council(now, self.node);
-        if E::IS_PROCESS && self.voting.run_claim(now, self.node, council_since) {
-            self.children.run_claim_soon(now, &self.voting.claim, self.node);
-        }
-        if E::IS_PROCESS {
-            self.children.unblock_claim(now, &self.voting.claim, self.node);
+    fn call_claim_store(&mut self) {
+        let now = os::now();
+        if self.has_stopped {
+            // A call that nobody takes would keep the loop awake.
+            let _ = self.node.poll_claim(now);
+        } else if E::IS_PROCESS {
+            self.children.claim.run(now, &self.poll, self.node, &mut self.claim);
+        } else if let Some(embedder) = &mut self.embedder {
+            embedder.call_claim_store(now, self.node, &mut self.claim);
         }
     }
 
     /// Gives up the leadership and the locks of this node.
     fn give_up_leases(&mut self) {
-        // This call makes the node stop leading. With `None`, the node keeps its id. Its other effects do not matter,
-        // because the node starts anew.
-        self.node.handle_disruption(os::now(), None);
+        // This call makes the node stop leading. Its other effects do not matter, because the node starts anew.
+        self.node.handle_disruption(os::now());
         self.locks.lose_leases();
         self.flush();
     }
@@ -423,12 +428,14 @@ impl<E: Embedder> Driver<'_, E> {
     fn restart_node(&mut self, address: Address, why: &str) -> Result<(), StartError> {
         say(Level::Info, format_args!("addr={address} note=\"new address: {why}\""));
         self.lose_messages();
-        let before = self.node.council();
-        let (id, record) = self.voting.begin_again(self.settings, address, before)?;
+        let identity = self.voting.begin(address)?;
         // A client may have changed the tags since the start.
-        let tags = self.voting.tags(self.node.status().own.tags, address, record.as_ref());
+        let tags = String::<TAGS_BYTES>::try_from(self.node.status().own.tags).unwrap_or_default();
         let node = (&mut *self.node, &mut *self.locks);
-        start_node_with_locks(self.settings, node, address, &tags, id, record.as_ref())?;
+        start_node_with_locks(self.settings, node, address, &tags, &identity)?;
+        self.founding = Founding::new(&self.settings.council);
+        self.children.claim.abandon();
+        self.embedder.iter_mut().for_each(E::forget_claim_call);
         self.node.advertise_always();
         self.joining.seeds.sync_all();
         Ok(())
@@ -453,7 +460,7 @@ impl<E: Embedder> Driver<'_, E> {
                 Request::Child => {
                     let now = os::now();
                     let lists = (&mut *self.joining.seeds, &mut *self.joining.spares);
-                    self.children.handle_ends(now, lists, &mut self.voting);
+                    self.children.handle_ends(now, lists, self.node, &mut self.claim);
                 }
                 Request::Reload => {
                     say(
@@ -477,21 +484,22 @@ impl<E: Embedder> Driver<'_, E> {
     /// Does what the node asks for. Call this after each input of the node.
     fn flush(&mut self) {
         let now = os::now();
-        let former = self.joining.former_address();
-        self.voting.run(now, &self.poll, self.joining.state_dir(), former, self.node);
-        self.voting.note_fitness(&Now { mono: now, window: self.clock.time.window() }, self.node);
-        // A node that has moved may have a vote only at its former address. Then the disk keeps the record with that
-        // vote. The node's new record stays in memory, and does not wait for the disk.
-        let no_record_waits = self.node.poll_persist().is_none() || self.voting.is_away_from_vote();
-        self.api.counters.syncs.update(now, no_record_waits);
+        self.voting.run(now, &self.poll, self.joining.state_dir(), self.node);
+        let clocks = Now { mono: now, window: self.clock.time.window() };
+        self.readiness.note(&clocks, self.node, &self.settings.council.constants);
+        self.api.counters.syncs.update(now, self.node.poll_persist().is_none());
         if let Some(trouble) = self.voting.poll_trouble() {
             log_lines::event(self.api.events.add_disk(trouble, os::unix_ms()));
             self.api.wake();
         }
         // If this node stops claiming to lead, log this before any datagram leaves. Otherwise, the next leader could
         // log its own claim first.
-        self.claim_log.update(self.node, self.clock.time.window());
+        self.lease_log.update(self.node, self.clock.time.window());
         self.send(now);
+        // A leader serves its own requests while it sends, which may change the record.
+        if self.node.poll_persist().is_some() {
+            self.voting.run(now, &self.poll, self.joining.state_dir(), self.node);
+        }
         self.report_events();
         while self.locks.run(now) {
             self.api.wake();
@@ -521,17 +529,10 @@ impl<E: Embedder> Driver<'_, E> {
             self.api.wake();
         }
         while let Some(event) = self.node.poll_event() {
-            if event == Event::NotPersisted {
-                // `flush` has reported this, with the reason.
-                continue;
-            }
             let record = self.api.events.add(self.node, &event, os::unix_ms());
             log_lines::event(record);
             // A node that knows a leader is ready, even if no seed answers.
             self.api.is_ready |= matches!(record.kind, Kind::Joined | Kind::First | Kind::Leader);
-            if record.kind == Kind::MemberJoined {
-                self.voting.claim.joined_at = os::now();
-            }
             self.api.wake();
         }
     }

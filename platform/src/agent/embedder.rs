@@ -2,9 +2,9 @@
 
 use std::os::fd::BorrowedFd;
 
-use midge::Instant;
+use midge::{Instant, Node};
 
-use super::CAPACITY;
+use super::{CAPACITY, ClaimAnswers};
 use crate::api::Api;
 use crate::helper;
 
@@ -26,6 +26,19 @@ pub(crate) trait Embedder {
 
     /// Carries out what the program wants, and tells it what has changed.
     fn serve(&mut self, api: &mut Api<'_, CAPACITY>);
+
+    /// Begins the call of [`Node::poll_claim`], and passes an answer that has come to `answers`. Each round of the loop
+    /// calls this.
+    fn call_claim_store(
+        &mut self,
+        _now: Instant,
+        _node: &mut Node<CAPACITY>,
+        _answers: &mut ClaimAnswers,
+    ) {
+    }
+
+    /// The node has started anew, so the answer to a running call of the claim store must not reach it.
+    fn forget_claim_call(&mut self) {}
 }
 
 /// For an agent that is a process of its own. No program embeds it, so this type has no value.

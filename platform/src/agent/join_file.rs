@@ -37,8 +37,6 @@ pub(super) struct JoinFile<'m> {
     next_read: Instant,
     /// No helper has started since the last [`refresh`](Self::refresh). One that still runs may have an old text.
     awaits_refresh: bool,
-    /// A helper that has started after the last [`refresh`](Self::refresh) has read a list.
-    has_list: bool,
 }
 
 impl<'m> JoinFile<'m> {
@@ -60,7 +58,6 @@ impl<'m> JoinFile<'m> {
             last: 0,
             next_read: Instant::ZERO,
             awaits_refresh: false,
-            has_list: false,
         };
         file.len = read(path, file.answer);
         file.update_seeds(seeds, spares);
@@ -74,17 +71,7 @@ impl<'m> JoinFile<'m> {
 
     /// Makes the next [`run`](Self::run) read the file, and use it even if it has not changed.
     pub(super) fn refresh(&mut self) {
-        (self.next_read, self.awaits_refresh, self.has_list) = (Instant::ZERO, true, false);
-    }
-
-    /// Whether the file still has to give a present list.
-    pub(super) fn awaits_list(&self, seeds: &Seeds) -> bool {
-        !self.has_list || !seeds.has_hosts(Source::File)
-    }
-
-    /// Makes the agent read the file again at this instant at the latest.
-    pub(super) fn read_by(&mut self, at: Instant) {
-        self.next_read = self.next_read.min(at);
+        (self.next_read, self.awaits_refresh) = (Instant::ZERO, true);
     }
 
     /// Reads the answer of a helper. Starts another helper when the file has to be read again.
@@ -143,10 +130,7 @@ impl<'m> JoinFile<'m> {
             say(Level::Warn, format_args!("join_file={path} note=\"{what}: {reason}\""));
         }
         if *error == 0 || reason == Errno::EFBIG {
-            self.has_list |= spares.take_lines(seeds, Source::File, text) && !self.awaits_refresh;
-        }
-        if reason == Errno::EFBIG {
-            seeds.note_cut_list();
+            spares.take_lines(seeds, Source::File, text);
         }
     }
 }
@@ -216,12 +200,12 @@ mod tests {
         let mut run = |file: &mut JoinFile<'_>| {
             seeds.set_lines(Source::File, b"");
             file.run(Instant::ZERO + INTERVAL, &poll, Token(0), &mut seeds, &mut spares);
-            (seeds.targets().count(), file.awaits_list(&seeds))
+            seeds.targets().count()
         };
         run(&mut file);
         file.refresh();
-        assert_eq!(run(&mut file), (0, true), "this reading has begun before the refresh");
-        assert_eq!(run(&mut file), (1, false));
+        assert_eq!(run(&mut file), 0, "this reading has begun before the refresh");
+        assert_eq!(run(&mut file), 1);
         fs::remove_file(path).unwrap();
     }
 

@@ -7,17 +7,15 @@ use midge::{Address, Duration, Instant, Node, State, Status};
 
 use super::address_watch::AddressWatch;
 use super::advertise::{self, Choice, Known, NoChoice};
-use super::former_addresses::FormerAddresses;
 use super::join_file::{Answer, JoinFile};
 use super::moved_seeds::MovedSeeds;
 use super::name_lookup::{NameLookup, Pace, Resolvers};
-use super::pauses::SHORTEST_PAUSE;
 use super::search::{Need, Search, Sender};
 use super::settings::{Founders, Settings};
 use super::state_dir::{self, StateDir};
 use super::udp::Udp;
-use super::voting::Voting;
-use super::{StartError, fill_random, log_lines, signals};
+use super::voting::{Voting, has_leader};
+use super::{StartError, fill_random, log_lines, signals, voting_address};
 use crate::address::{Target, can_send_to, is_wildcard};
 use crate::files::FILE_BYTES;
 use crate::helper;
@@ -27,9 +25,6 @@ use crate::seeds::{Reliability, Seeds, Source, Spares};
 
 /// At its start, the agent waits at most this long for a name to resolve.
 const FIRST_ADDRESS_WAIT: Duration = Duration::from_secs(5);
-
-/// An elected node waits no longer than this for a source of seeds that fails.
-pub(super) const HURRY_TIME: Duration = Duration::from_secs(5);
 
 /// The addresses of the founders of a council.
 pub(super) type Addresses = Vec<Address, VOTERS>;
@@ -55,9 +50,6 @@ pub(super) struct Joining<'s> {
     fixed: Option<Address>,
     /// The hosts of `--bootstrap-members`.
     founders: &'s Founders,
-    /// Earlier addresses of this node that the machine lacks. When the machine has one of them again, the node returns
-    /// there.
-    former: FormerAddresses,
     bound: Address,
     /// When another machine becomes known, the route to that machine may show a better address to advertise.
     may_improve: bool,
@@ -98,16 +90,9 @@ impl<'s> Joining<'s> {
         let file =
             settings.join_file.map(|path| JoinFile::new(path, start_helper, seeds, spares, answer));
         let fixed = settings.network.advertise;
-        let former = match &state {
-            Some(state) if fixed.is_none() => {
-                let (_, directory, _) = state.parts();
-                FormerAddresses::read(directory, bound, keeps_vote)
-            }
-            _ => FormerAddresses::NONE,
-        };
         let may_improve = fixed.is_none() && is_wildcard(bound);
         let is_leaving = false;
-        let mut joining = Self {
+        Ok(Self {
             seeds,
             spares,
             lookup,
@@ -115,7 +100,6 @@ impl<'s> Joining<'s> {
             state,
             fixed,
             founders: &settings.council.founders,
-            former,
             bound,
             may_improve,
             lacks_route: false,
@@ -124,21 +108,21 @@ impl<'s> Joining<'s> {
             search: Search::new(os::now()),
             moved_seeds: MovedSeeds::NEW,
             token,
-        };
-        joining.take_voting_address();
-        // Without `--keep-vote`, a voter that restarts has its vote only at the addresses in `former`. So it waits
-        // until the machine has one of them, and does not take the listed address.
-        if joining.fixed.is_none() && (keeps_vote || joining.former.first().is_none()) {
-            joining.take_listed_address();
-        }
-        Ok(joining)
+        })
     }
 
-    /// Makes the node advertise the address at which `--bootstrap-members` lists it, if the machine has that address.
-    fn take_listed_address(&mut self) {
-        let listed = self.listed_address(None);
-        if listed.is_some() {
-            (self.fixed, self.may_improve) = (listed, false);
+    /// Makes the node advertise the address at which it has its vote, or else the one at which `--bootstrap-members`
+    /// lists it, if the machine has that address.
+    pub(super) fn wait_for_own_address(
+        &mut self,
+        voting: &Voting,
+        poll: &mut Poll,
+        takes_signals: bool,
+    ) {
+        if self.fixed.is_none() {
+            let voting = voting_address::wait(voting, self.bound, poll, takes_signals);
+            self.fixed = voting.or_else(|| self.listed_address(None));
+            self.may_improve &= self.fixed.is_none();
         }
     }
 
@@ -205,8 +189,7 @@ impl<'s> Joining<'s> {
         }
         let Status { own, alive, suspect, failed, left, .. } = node.status();
         let is_free = alive + suspect + failed + left == 1
-            && !node.council().has_council()
-            && node.poll_persist().is_none()
+            && !node.knows_council()
             && !node.is_shutting_down();
         if !is_free || !self.knows_others() {
             return None;
@@ -220,11 +203,11 @@ impl<'s> Joining<'s> {
     /// have been true [for some seconds](AddressWatch):
     ///
     /// - The machine has lost the address.
-    /// - No member answers. But most voters [keep their address](FormerAddresses::may_move) in this case.
+    /// - No member answers.
     /// - The address was chosen without a route to other machines, and the node is still alone.
     ///
-    /// If the machine has a former address again, chooses that one at once. Until there is a council, this also holds
-    /// for the [listed address](Self::listed_address). Returns the address only if it is new.
+    /// But as long as the machine has the address at which the node has its vote, the node is there. Until there is a
+    /// council, this also holds for the [listed address](Self::listed_address). Returns the address only if it is new.
     pub(super) fn choose_reachable_address<const N: usize>(
         &mut self,
         now: Instant,
@@ -235,7 +218,7 @@ impl<'s> Joining<'s> {
         if !watch.start_check_if_due(now) || node.is_shutting_down() {
             return None;
         }
-        let Status { own, alive, suspect, .. } = node.status();
+        let Status { own, alive, suspect, joined, isolated, .. } = node.status();
         let is_lost = advertise::has_lost_address(own.address);
         let may_move = is_wildcard(self.bound);
         if watch.note_lost(is_lost) {
@@ -246,21 +229,12 @@ impl<'s> Joining<'s> {
         // is an exception, because other machines cannot reach it.
         self.lacks_route &= is_alone || advertise::is_loopback(own.address);
         let lacks_route = self.lacks_route;
-        self.former.update(now, node, voting);
-        let is_doubtful = is_lost || self.former.may_move(node) || lacks_route && is_alone;
+        let is_doubtful = is_lost || isolated || !joined || lacks_route && is_alone;
         let should_choose = watch.note_doubt(now, is_doubtful && may_move);
-        let former = self.former.find().filter(|former| voting.may_return(*former, node));
         let listed =
             if node.knows_council() { None } else { self.listed_address(Some(own.address)) };
-        let preferred = former.or(listed);
+        let preferred = voting_address::binding(voting, self.bound).or(listed);
         if !should_choose && preferred.is_none_or(|preferred| preferred == own.address) {
-            return None;
-        }
-        let voters = &node.council().record().state.configuration;
-        let leads = node.council().role() == Role::Leader;
-        if leads && voters.is_joint() && voters.old_set().iter().all(|voter| voter.id == own.id) {
-            // This node is the only voter, and is adding others. If they do not answer, the node soon cancels this
-            // change of voters. After that, it can move.
             return None;
         }
         self.fixed = preferred;
@@ -270,39 +244,10 @@ impl<'s> Joining<'s> {
             // The node keeps its address. If members have joined it there, the missing route is still no reason to
             // move, even if `choose_address` has just set `lacks_route`.
             self.lacks_route &= lacks_route;
+            return None;
         }
-        is_new.then_some(choice.address)
-    }
-
-    /// Notes that the node moves to the address `to`, and removes `to` from the former addresses.
-    ///
-    /// Call this right before the node starts at `to`. If the agent wrote the file `council` between this call and the
-    /// start, the file would not contain `to`, and a restarted agent would not return there.
-    pub(super) fn note_move<const N: usize>(&mut self, node: &Node<N>, to: Address) {
-        let watch = self.watch.replace(AddressWatch::NEW);
-        if watch.is_some_and(|watch| watch.is_lost) && node.council().has_vote() {
-            self.former.note_lost(node.status().own.address, self.bound);
-        }
-        self.former.note_start(to);
-    }
-
-    /// Makes the node advertise the address at which it has its vote, if the machine has that address.
-    fn take_voting_address(&mut self) {
-        if let Some(address) = self.former.take_for_start() {
-            (self.fixed, self.may_improve) = (Some(address), false);
-        }
-    }
-
-    pub(super) fn wait_for_voting_address(&mut self, poll: &mut Poll, takes_signals: bool) {
-        if self.fixed.is_none() {
-            self.former.wait(poll, takes_signals);
-            self.take_voting_address();
-        }
-    }
-
-    /// The address to which the node returns as soon as the machine has it again.
-    pub(super) fn former_address(&self) -> Option<Address> {
-        self.former.first()
+        self.watch = Some(AddressWatch::NEW);
+        Some(choice.address)
     }
 
     /// Waits until a name has resolved to another machine. The route to that machine shows which address to advertise.
@@ -346,22 +291,20 @@ impl<'s> Joining<'s> {
         poll: &Poll,
         node: &mut Node<N>,
         udp: &Udp<'_>,
-        awaits_founders: bool,
+        seeks_founders: bool,
     ) {
         let status = node.status();
         let (own, bound) = (status.own.address, self.bound);
         let alone = is_alone(&status);
-        let leads = node.council().role() == Role::Leader;
+        let leads = node.kernel().role() == Role::Leader;
         let lacks_leader = lacks_leader(now, node);
-        let pace = if is_in_a_hurry(now, node) {
-            Pace::Elected
-        } else if leads && !self.seeds.has_live_name(node) {
+        let pace = if leads && !self.seeds.has_live_name(node) {
             // All hosts behind the names may have been replaced at once. The new hosts would found another council
             // within seconds if the leader did not contact them. So the leader looks up the names often.
             Pace::Steady
-        } else if lacks_leader && node.council().has_vote() {
+        } else if lacks_leader && node.record().has_vote() {
             Pace::Voter
-        } else if alone || awaits_founders || lacks_leader || leads {
+        } else if alone || seeks_founders || lacks_leader || leads {
             Pace::Urgent
         } else {
             Pace::Regular
@@ -372,9 +315,8 @@ impl<'s> Joining<'s> {
         if !lacks_leader {
             self.seeds.release_voters();
         }
-        let need = Need::of(now, node, awaits_founders);
-        let has_returned = self.search.has_returned(now, need) && node.council().has_vote();
-        if has_returned || self.seeds.is_full() && self.search.is_due(now, need, self.spares) {
+        let need = Need::of(now, node, seeks_founders);
+        if self.seeds.is_full() && self.search.is_due(now, need, self.spares) {
             self.search_again(now);
         }
         let is_own = |seed, is_of_name| advertise::is_own(seed, is_of_name, own, bound);
@@ -382,9 +324,6 @@ impl<'s> Joining<'s> {
         if !self.is_leaving {
             if let Some(file) = &mut self.file {
                 file.run(now, poll, self.token, self.seeds, self.spares);
-                if is_in_a_hurry(now, node) && file.awaits_list(self.seeds) {
-                    file.read_by(now + SHORTEST_PAUSE.0);
-                }
             }
             self.lookup.run(now, poll, self.seeds, self.spares, pace);
             if let Some(state) = &mut self.state
@@ -393,9 +332,8 @@ impl<'s> Joining<'s> {
                 self.seeds.set_addresses(Source::Peers, &state.peers);
             }
             let may_reach = |address| can_send_to(bound, address) && !is_own(address, false);
-            let is_urgent = node.inquires_since().is_some();
             let sender =
-                Sender { has_room: &|| udp.has_room_to_spare(is_urgent), may_reach: &may_reach };
+                Sender { has_room: &|| udp.has_room_to_spare(), may_reach: &may_reach };
             self.search.run(now, node, self.seeds, self.spares, need, &sender);
         }
         self.seeds.sync(node, now, &is_own);
@@ -452,21 +390,6 @@ impl<'s> Joining<'s> {
         self.state.as_ref().map_or(0, |state| state.errors)
     }
 
-    /// Whether the file or a name may still give seeds that the node lacks.
-    pub(super) fn awaits_seeds(&self) -> bool {
-        self.seeds.has_failing_name()
-            || self.spares.has_failing_name()
-            || self.file.as_ref().is_some_and(|file| file.awaits_list(self.seeds))
-    }
-
-    /// Call this when the node joins an inquiry. All that it knows of its seeds may be out of date.
-    pub(super) fn start_over(&mut self, now: Instant) {
-        self.lookup.start_over(self.seeds, self.spares);
-        self.lookup.refresh();
-        self.search_again(now);
-        self.search = Search::new(now);
-    }
-
     /// Reads the file and looks up the names again. If not all entries fit, a new search asks them.
     fn search_again(&mut self, now: Instant) {
         self.search.begin(now);
@@ -493,11 +416,6 @@ pub(super) const fn is_alone(status: &Status) -> bool {
 
 /// Whether the node knows a council, but no leader. The other voters may have moved to other addresses.
 pub(super) fn lacks_leader<const N: usize>(now: Instant, node: &Node<N>) -> bool {
-    node.knows_council() && !node.may_have_leader(now)
+    node.knows_council() && !has_leader(now, node)
 }
 
-/// Whether an inquiry has just begun, so that an elected node waits for the seeds of this one even if their source
-/// fails.
-pub(super) fn is_in_a_hurry<const N: usize>(now: Instant, node: &Node<N>) -> bool {
-    node.inquires_since().is_some_and(|at| now.since(at) < HURRY_TIME)
-}

@@ -80,7 +80,7 @@ pub(super) fn log_start<const N: usize>(
 
 pub(super) fn no_state_dir() {
     info(format_args!(
-        "state_dir=none note=\"in memory only: after a restart this is a new node, without a vote\""
+        "state_dir=none note=\"this node neither votes nor leads, and after a restart it is a new node\""
     ));
 }
 

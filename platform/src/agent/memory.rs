@@ -4,7 +4,7 @@ use core::mem::MaybeUninit;
 
 use midge::Node;
 
-use super::CAPACITY;
+use super::{CAPACITY, claim_command};
 use super::children::Outputs;
 use super::join_file::Answer;
 use super::name_lookup::Resolvers;
@@ -33,6 +33,7 @@ pub(crate) struct Memory {
     pub(super) answer: Answer,
     /// What the programs of options such as `--join-cmd` have printed.
     pub(super) outputs: Outputs,
+    pub(super) claim_output: claim_command::Output,
 }
 
 impl Memory {
@@ -52,6 +53,7 @@ impl Memory {
             file: [0; _],
             answer: [0; _],
             outputs: Outputs::EMPTY,
+            claim_output: [0; _],
         }
     }
 

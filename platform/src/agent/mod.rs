@@ -5,11 +5,10 @@
 //!
 //! - [`joining`]: the seeds, and the address that this node advertises
 //! - [`address_watch`]: measures how long other nodes may have been unable to reach this one
-//! - [`former_addresses`]: earlier addresses of a voter, to which it returns when the machine has them again
-//! - [`voting`]: stores the council's record on the disk, and founds a council
-//! - [`founding_claim`]: an entry in a store that all nodes share. It names the node that may found a council. The
-//!   program of `--bootstrap-cmd` reads and writes it
-//! - [`former_voters`]: finds out whether the claim names a council that its voters have forgotten
+//! - [`voting`]: stores the council's record on the disk
+//! - [`founding`]: tells the node how to found a council
+//! - [`claim_command`], [`claim_answers`]: make the node's calls of the claim store
+//! - [`readiness`]: whether a rolling restart may go on
 //! - [`embedder`]: the interface to a program that runs the agent in a thread
 //! - [`children`]: the programs that the agent runs
 //! - [`hooks`]: the events for the programs of `--on-event` and `--on-leader`
@@ -21,31 +20,28 @@ mod advertise;
 mod api_server;
 mod api_socket;
 mod children;
+mod claim_answers;
 mod claim_command;
-mod claim_entry;
-mod claim_log;
 mod clock;
 mod command_log;
 mod driver;
 mod embedder;
-mod former_addresses;
-mod former_voters;
-mod founding_claim;
+mod founding;
 mod hooks;
 mod interfaces;
 mod join_command;
 mod join_file;
 mod joining;
 mod key_functions;
-mod known_claim;
+mod lease_log;
 mod log_lines;
 mod memory;
 mod mini;
 mod moved_seeds;
 mod name_lookup;
 mod networks;
-mod pauses;
 mod publish;
+mod readiness;
 mod search;
 mod send_limit;
 mod settings;
@@ -56,10 +52,10 @@ mod systemd;
 mod udp;
 mod variables;
 mod voting;
+mod voting_address;
 
-use midge::council::Record;
 use midge::limits::EPOCH_END;
-use midge::{Address, Config, Duration, Instant, Node};
+use midge::{Address, Config, Duration, Node};
 
 use crate::helper;
 use crate::http::LISTENERS;
@@ -68,13 +64,17 @@ use crate::keys::{SessionWatch, log_sealing};
 use crate::locks::Locks;
 use crate::os;
 use crate::poll::{Interest, Poll, Token};
+use crate::tags::Holds;
 use crate::socket::SocketPath;
 use api_server::ApiServer;
 pub(crate) use api_server::{Serve, serve_clients};
 use api_socket::ApiListener;
 use children::Children;
 pub(crate) use children::Job;
-use claim_log::ClaimLog;
+pub(crate) use claim_answers::ClaimAnswers;
+use founding::Founding;
+use lease_log::LeaseLog;
+use readiness::Readiness;
 use clock::ClockWatch;
 use driver::Asked;
 pub(crate) use driver::Driver;
@@ -88,11 +88,10 @@ pub(crate) use settings::ApiSettings;
 pub(crate) use settings::{Bootstrap, CouncilSettings, NetworkSettings, Settings};
 use signals::Signals;
 pub(crate) use start_error::StartError;
-use state_dir::StateDir;
 pub(crate) use state_dir::Unusable;
 use systemd::Manager;
 use udp::Udp;
-use voting::Voting;
+use voting::{Identity, Voting};
 
 /// The greatest number of members that the agent can store, itself included.
 pub(crate) const CAPACITY: usize = 8_192;
@@ -123,7 +122,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
     embedder: Option<E>,
 ) -> Result<Driver<'s, E>, StartError> {
     let Memory { seeds, node, locks, messages, events, buffers, .. } = memory;
-    let Memory { spares, resolvers, file, answer, outputs, .. } = memory;
+    let Memory { spares, resolvers, file, answer, outputs, claim_output, .. } = memory;
     let mut poll = Poll::new().map_err(|error| StartError::System("start the loop", error))?;
     let start_helper = embedder.as_ref().map_or(helper::fork as _, Embedder::start_helper);
     let signals = match &embedder {
@@ -135,18 +134,12 @@ pub(crate) fn prepare<'s, E: Embedder>(
     let (udp, bound) = Udp::bind(settings, &poll, UDP)?;
     let space = Space { seeds, spares, resolvers, file, answer };
     let mut joining = Joining::new(space, settings, bound, NAMES, start_helper)?;
-    // Without `--keep-vote`, a voter that starts at another address has no vote.
-    if !settings.council.keeps_vote {
-        joining.wait_for_voting_address(&mut poll, signals.is_some());
-    }
+    let mut voting = Voting::open(settings, joining.state_dir(), start_helper)?;
+    joining.wait_for_own_address(&voting, &mut poll, signals.is_some());
     joining.wait_for_first_address(&mut poll, signals.is_some());
     let choice = joining.choose_address().map_err(StartError::Address)?;
-    let state_dir = joining.state.as_ref().map(StateDir::parts);
-    let (voting, id, record) =
-        Voting::new(settings, state_dir, choice.address, start_helper, &mut |voter| {
-            joining.seeds.add_voter(voter);
-        })?;
-    let tags = voting.tags(&settings.member.tags, choice.address, record.as_ref());
+    let identity = voting.begin(choice.address)?;
+    identity.other_voters().for_each(|voter| joining.seeds.add_voter(voter));
     if let Some(source) = settings.keys.source() {
         // Without this call, a core dump would contain the key. A program that embeds the agent may want core dumps, so
         // the agent does not prevent them there.
@@ -155,7 +148,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
         }
         source.load(node).map_err(|error| StartError::Keys(source.path, error))?;
     }
-    start_node_with_locks(settings, (node, locks), choice.address, &tags, id, record.as_ref())?;
+    start_node_with_locks(settings, (node, locks), choice.address, &settings.member.tags, &identity)?;
     let directory = joining.state_dir().map(|(_, directory, _)| directory);
     let mut keys = KeyOrders::new(settings.keys.source(), start_helper, DISK);
     keys.start(directory, node, messages);
@@ -169,13 +162,15 @@ pub(crate) fn prepare<'s, E: Embedder>(
     }
     log_lines::tcp_listeners(&listeners);
     log_lines::warn_address(&choice, voting.is_durable());
-    let children = Children::new(settings, api, outputs);
+    let children = Children::new(settings, api, (outputs, claim_output));
+    let holds = Holds::new(voting.is_durable());
     let clock = ClockWatch::new(&settings.clock);
     let leaves_on_sigterm = settings.leaves_on_sigterm.unwrap_or(!voting.is_durable());
     Ok(Driver {
         settings,
-        api: ApiServer::new((listeners, api), (buffers, events), &poll, bound)?,
+        api: ApiServer::new((listeners, api), (buffers, events), &poll, bound, holds)?,
         poll,
+        readiness: Readiness::new(os::now(), node),
         node,
         locks,
         messages,
@@ -191,8 +186,9 @@ pub(crate) fn prepare<'s, E: Embedder>(
         embedder,
         leaves_on_sigterm,
         asked: Asked::default(),
-        inquires_since: Instant::ZERO,
-        claim_log: ClaimLog::EMPTY,
+        founding: Founding::new(&settings.council),
+        claim: ClaimAnswers::new(settings.commands[Job::FoundingClaim as usize]),
+        lease_log: LeaseLog::EMPTY,
         has_stopped: false,
     })
 }
@@ -226,10 +222,9 @@ fn start_node_with_locks(
     (node, locks): (&mut Node<CAPACITY>, &mut Locks),
     advertise: Address,
     tags: &str,
-    id: u64,
-    record: Option<&Record>,
+    identity: &Identity,
 ) -> Result<(), StartError> {
-    start_node(settings, node, advertise, tags, id, record)?;
+    start_node(settings, node, advertise, tags, identity)?;
     let mut random = [[0; 8]; 3];
     fill_random(random.as_flattened_mut())?;
     locks.init(advertise, random.map(u64::from_le_bytes));
@@ -245,8 +240,7 @@ fn start_node<const N: usize>(
     node: &mut Node<N>,
     advertise: Address,
     tags: &str,
-    id: u64,
-    record: Option<&Record>,
+    identity: &Identity,
 ) -> Result<(), StartError> {
     let (mut entropy, mut seed) = ([0; 32], [0; 8]);
     fill_random(&mut entropy)?;
@@ -255,23 +249,14 @@ fn start_node<const N: usize>(
     config.cluster = settings.member.cluster;
     config.tags = tags;
     config.period_ms = settings.member.period_ms;
-    config.id = id;
-    config.record = record;
+    config.id = identity.id;
+    config.record = identity.record.as_ref();
     config.require_clock = settings.clock.required;
     config.eligible_after_ms = settings.council.eligible_after_ms;
     // If the clock is beyond the last valid epoch, the epoch is 0. The node raises it if members know a greater one.
     config.epoch = Some(os::unix_ms()).filter(|ms| *ms < EPOCH_END).unwrap_or(0);
     let seed = u64::from_le_bytes(seed);
-    node.init(&config, entropy, seed, os::now()).map_err(StartError::Config)?;
-    let has_claim = settings.council.bootstrap == Bootstrap::FoundingClaim;
-    node.set_ends_council(has_claim);
-    node.set_checks_end(has_claim);
-    // A node that leaves at SIGTERM is not expected to return. So it must not get the votes of those that are.
-    node.set_keeps_record(settings.state_dir.is_some() && settings.leaves_on_sigterm != Some(true));
-    if settings.state_dir.is_none() {
-        node.set_diskless();
-    }
-    Ok(())
+    node.init(&config, entropy, seed, os::now()).map_err(StartError::Config)
 }
 
 fn fill_random(bytes: &mut [u8]) -> Result<(), StartError> {

@@ -32,7 +32,7 @@ impl MovedSeeds {
         seeds: &Seeds,
         is_own: &dyn Fn(Address, bool) -> bool,
     ) {
-        if now < self.next_check || node.council().role() != Role::Leader {
+        if now < self.next_check || node.kernel().role() != Role::Leader {
             return;
         }
         self.next_check = now + INTERVAL;

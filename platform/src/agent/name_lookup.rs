@@ -37,8 +37,6 @@ pub(super) enum Pace {
     /// This node is the leader, but no name resolves to a member that answers. New machines may have replaced the old
     /// ones. Each pause is [`RETRY_FIRST`], and does not wait for lookups that are still running.
     Steady,
-    /// This node is elected, and waits for its seeds. As with `Steady`, but spare names that fail are repeated, too.
-    Elected,
 }
 
 const RETRY_FIRST: Duration = Duration::from_secs(1);
@@ -141,7 +139,7 @@ impl<'s> NameLookup<'s> {
     }
 
     /// Makes the next [`run`](Self::run) look up all names. The pauses after that begin with the shortest one again.
-    pub(super) fn refresh(&mut self) {
+    fn refresh(&mut self) {
         (self.next_refresh, self.pause) = (Instant::ZERO, RETRY_FIRST);
     }
 
@@ -157,14 +155,6 @@ impl<'s> NameLookup<'s> {
         self.has_more = true;
     }
 
-    /// Begins all lookups anew. Those that are running may have begun while the network was away.
-    pub(super) fn start_over(&mut self, seeds: &mut Seeds, spares: &mut Spares) {
-        self.lookups.clear();
-        self.stream = None;
-        seeds.doubt_names();
-        spares.doubt_names();
-    }
-
     /// Looks up the names that are due, and reads answers.
     pub(super) fn run(
         &mut self,
@@ -178,9 +168,6 @@ impl<'s> NameLookup<'s> {
         self.hasten(now, seeds, pace);
         if self.next_refresh <= now {
             seeds.want_all();
-            if pace == Pace::Elected {
-                spares.want_failing_names();
-            }
             self.next_refresh = Instant::FAR_FUTURE;
         }
         let has_input = core::mem::take(&mut self.has_more);
@@ -197,7 +184,7 @@ impl<'s> NameLookup<'s> {
         {
             self.next_spare = now + SPARE_INTERVAL;
         }
-        if pace >= Pace::Steady || !seeds.awaits_lookup() {
+        if pace == Pace::Steady || !seeds.awaits_lookup() {
             self.schedule(now, seeds, pace);
         }
         if !seeds.awaits_lookup() && core::mem::take(&mut self.repeats) {
@@ -349,7 +336,7 @@ impl<'s> NameLookup<'s> {
             Pace::Voter => {
                 (self.pause.min(VOTER_RETRY_MAX), self.pause.scale(2, 1).min(VOTER_RETRY_MAX))
             }
-            Pace::Steady | Pace::Elected => {
+            Pace::Steady => {
                 // The pause stays short: if all seeds are replaced, the leader has to find the new machines before they
                 // start another council. The pause needs no random part, because only one node, the leader, has this
                 // pace.

@@ -2,8 +2,10 @@
 
 use core::fmt::Write as _;
 
+use midge::council::Role;
 use midge::{Address, Duration, Instant, Node};
 
+use super::voting::has_leader;
 use crate::http::TextBuffer;
 
 /// The greatest number of addresses in the list. With three, a new node can still join after two members have failed.
@@ -39,14 +41,12 @@ impl Published {
         node: &Node<N>,
         input: &mut TextBuffer<'_>,
     ) -> bool {
-        let own = node.status().own.address;
-        let voters = node.voters(now);
-        if !voters.iter().any(|voter| voter.leads && voter.address == own) {
+        if node.kernel().role() != Role::Leader || !has_leader(now, node) {
             self.forget();
             return false;
         }
         let mut list = EMPTY;
-        let live = voters.iter().filter(|v| v.state.is_some_and(|state| state.is_live()));
+        let live = node.voters(now).into_iter().filter(|voter| voter.is_live);
         for (place, voter) in list.iter_mut().zip(live) {
             *place = voter.address;
         }

@@ -18,18 +18,12 @@ const SLOW_STEP: Duration = Duration::from_millis(50);
 /// A search lasts this much longer than its last hello, so that the answer can arrive.
 const ANSWER_TIME: Duration = Duration::from_secs(1);
 
-/// In an inquiry, a node repeats its hellos for this long after a search, because some may have been lost.
-const REPEAT_TIME: Duration = Duration::from_millis(1_500);
-
-/// The longest pause after a node's first search, and after that of an elected node. It doubles with each search.
+/// The longest pause after a node's first search. It doubles with each search.
 const FIRST_PAUSE: Duration = Duration::from_secs(4);
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
 /// The pause after a search has this length for each of its hellos and spare names, within [`Need::pauses`].
 const PAUSE_PER_STEP: Duration = Duration::from_millis(200);
-
-/// A voter that has had no leader for this long may have missed a forced recovery.
-const ABSENCE: Duration = Duration::from_secs(2);
 
 /// How much a node needs to find other nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +31,7 @@ pub(super) enum Need {
     /// The node follows a leader, and has no vote.
     None,
     /// The node finishes its search, but begins no other one. It has met members, but none that knows a council. Or it
-    /// is a voter, or takes part in an inquiry: the elected node may lack the addresses of a recovered council.
+    /// is a voter.
     Once,
     /// The node leads. A part of the cluster may be cut off, or new.
     Leader,
@@ -48,17 +42,16 @@ pub(super) enum Need {
 }
 
 impl Need {
-    pub(super) fn of<const N: usize>(now: Instant, node: &Node<N>, awaits_founders: bool) -> Self {
+    pub(super) fn of<const N: usize>(now: Instant, node: &Node<N>, seeks_founders: bool) -> Self {
         let lacks_leader = lacks_leader(now, node);
-        if lacks_leader && node.council().has_vote() || node.is_founding() || awaits_founders {
+        if lacks_leader && node.record().has_vote() || node.is_founding() || seeks_founders {
             Self::Urgent
-        } else if node.council().role() == Role::Leader {
+        } else if node.kernel().role() == Role::Leader {
             Self::Leader
         } else if lacks_leader || is_alone(&node.status()) {
             Self::Member
         } else if node.knows_council()
-            && !node.council().has_vote()
-            && node.inquires_since().is_none()
+            && !node.record().has_vote()
         {
             Self::None
         } else {
@@ -96,8 +89,6 @@ pub(super) struct Search {
     hellos: u32,
     /// The pause after the last search is no longer than this: see [`FIRST_PAUSE`].
     longest_pause: Duration,
-    /// Since when the need has been [`Need::Urgent`].
-    urgent_since: Option<Instant>,
     /// How many of its seeds this node has asked in this search. The node itself needs many seconds for all of them.
     asked_seeds: usize,
     next_step: Instant,
@@ -114,7 +105,6 @@ impl Search {
             is_over: false,
             hellos: 0,
             longest_pause: FIRST_PAUSE,
-            urgent_since: None,
             asked_seeds: 0,
             next_step: now,
             answers_until: now,
@@ -124,19 +114,11 @@ impl Search {
 
     pub(super) fn begin(&mut self, now: Instant) {
         let longest_pause = self.longest_pause.times(2).min(LONGEST_PAUSE);
-        *self = Self { longest_pause, urgent_since: self.urgent_since, ..Self::new(now) };
+        *self = Self { longest_pause, ..Self::new(now) };
     }
 
     pub(super) const fn poll_timeout(&self) -> Instant {
         self.due
-    }
-
-    /// Whether this node has found an elected node after an absence. Its network may have come back only now, so it has
-    /// to search again. Call this in each round.
-    pub(super) fn has_returned(&mut self, now: Instant, need: Need) -> bool {
-        let since = self.urgent_since;
-        self.urgent_since = (need == Need::Urgent).then(|| since.unwrap_or(now));
-        need == Need::Once && since.is_some_and(|since| now.since(since) >= ABSENCE)
     }
 
     /// Whether the next search has to begin.
@@ -165,14 +147,11 @@ impl Search {
         let has_work = !self.is_over && spares.has_work();
         if has_work {
             self.pause_since = now;
-            node.wait_for_seeds(now);
         }
-        let inquires = node.inquires_since().is_some();
-        let repeats = inquires && self.hellos > 0 && now < self.pause_since + REPEAT_TIME;
         let next_seed = node.seeds().get(self.asked_seeds).copied();
         let next_seed =
-            next_seed.filter(|_| (inquires || node.council().has_vote()) && !self.is_over);
-        let goes_on = has_work || repeats || next_seed.is_some();
+            next_seed.filter(|_| node.record().has_vote() && !self.is_over);
+        let goes_on = has_work || next_seed.is_some();
         if goes_on && now >= self.next_step {
             let mut ask = |address| {
                 // `may_reach` may need system calls, and a long list may have thousands of members.
@@ -187,8 +166,6 @@ impl Search {
             } else if has_room && spares.ask_next(&mut ask) {
                 self.hellos = self.hellos.saturating_add(1);
                 (self.next_step, self.answers_until) = (now + STEP, now + ANSWER_TIME);
-            } else if has_room && repeats && spares.ask_again(&mut ask) {
-                self.next_step = now + STEP;
             }
         }
         let awaits_answer = now < self.answers_until;

@@ -35,8 +35,8 @@ impl Receiver {
     pub(super) fn at<const N: usize>(address: Address, node: &Node<N>, now: Instant) -> Self {
         if node.last_received(address).is_some_and(|at| now.since(at) < SILENCE) {
             Self::Heard
-        } else if node.council().peers().any(|peer| peer.voter.address == address)
-            || node.announcement().addresses.contains(&address)
+        } else if node.kernel().peers().iter().any(|peer| peer.voter.address == address)
+            || node.record().state.configuration.voters().any(|voter| voter.address == address)
         {
             Self::SilentVoter
         } else if node.member(address).is_some() {

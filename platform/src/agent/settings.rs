@@ -18,6 +18,7 @@ use crate::http::Access;
 use crate::keys::KeySource;
 use crate::os::Strings;
 use crate::socket::SocketPaths;
+use crate::tags::changed_tags;
 
 pub(crate) struct Settings {
     pub(crate) member: MemberSettings,
@@ -60,7 +61,7 @@ pub(crate) struct CouncilSettings {
     pub(crate) founders: Founders,
     /// The constants of a council that this node founds.
     pub(crate) constants: Constants,
-    /// How long a member has to be alive before this node, as the leader, makes it a voter.
+    /// How long a member has to be alive before a healthy voter gives way to it.
     pub(crate) eligible_after_ms: u32,
     /// The node keeps its vote when it moves to another address or machine. The user has to make sure that no other
     /// node runs with a copy of the state directory.
@@ -114,7 +115,7 @@ pub(crate) enum Bootstrap {
     Alone,
     /// The listed nodes together.
     Members,
-    /// The node that the program of `--bootstrap-cmd` names.
+    /// The node that takes the entry in the claim store.
     FoundingClaim,
 }
 
@@ -144,7 +145,7 @@ impl Settings {
             council: CouncilSettings {
                 bootstrap: Bootstrap::No,
                 founders: Founders::new(),
-                constants: Constants::UNCHOSEN,
+                constants: Constants::DEFAULT,
                 eligible_after_ms: 30_000,
                 keeps_vote: false,
             },
@@ -166,5 +167,18 @@ impl Settings {
             log: LevelFilter::Info,
             environment,
         }
+    }
+
+    /// A node without a state directory would forget its vote, so it gets the tag `voter=never`.
+    ///
+    /// # Errors
+    /// There is no room for that tag.
+    pub(crate) fn decline_vote_without_disk(&mut self) -> Result<(), &'static str> {
+        if self.state_dir.is_none() {
+            self.member.tags = changed_tags(&self.member.tags, "voter=never", false).ok_or(
+                "--tag: shorten the tags: without --state-dir, voter=never needs 12 of their 512 bytes",
+            )?;
+        }
+        Ok(())
     }
 }

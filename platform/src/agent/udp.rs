@@ -122,11 +122,11 @@ impl<'s> Udp<'s> {
         self.held.is_some()
     }
 
-    /// Whether the socket can take datagrams to seeds, so that the [`SendLimit`] drops none of them. Unless they are
-    /// urgent, they must not crowd the buffer either.
-    pub(super) fn has_room_to_spare(&self, is_urgent: bool) -> bool {
+    /// Whether the socket can take datagrams to seeds, so that the [`SendLimit`] drops none of them. They must not
+    /// crowd the buffer either.
+    pub(super) fn has_room_to_spare(&self) -> bool {
         let (used, size) = self.socket.send_buffer();
-        !self.is_full() && used <= size / 3 * if is_urgent { 2 } else { 1 }
+        !self.is_full() && used <= size / 3
     }
 
     /// Sends the datagram that `node` has written to `outgoing`.

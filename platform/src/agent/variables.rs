@@ -6,7 +6,6 @@ use core::fmt::Write as _;
 use midge::Node;
 use midge::limits::TAGS_BYTES;
 
-use super::founding_claim::Run;
 use crate::api::events::{EventRecord, Events, Snapshot};
 use crate::http::TextBuffer;
 use crate::socket::SocketPath;
@@ -42,10 +41,10 @@ pub(super) fn write_for_event(
     }
 }
 
-/// Writes the variables for a program that is no hook. `claim` is what the program of `--bootstrap-cmd` has to do.
+/// Writes the variables for a program that is no hook.
 pub(super) fn write_for_command<const N: usize>(
     node: &Node<N>,
-    (kind, claim): (&str, Option<Run>),
+    kind: &str,
     api: SocketPath,
     variables: &mut TextBuffer<'_>,
 ) {
@@ -57,13 +56,6 @@ pub(super) fn write_for_command<const N: usize>(
          MIDGE_EVENT_ADDR={}\0MIDGE_EVENT_NAME={}\0",
         status.cluster, status.own.address, status.own.name
     );
-    let _ = match claim {
-        None => write!(variables, "MIDGE_EVENT_ID={:016x}\0", status.own.id),
-        Some(Run { new_entry: None, .. }) => Ok(()),
-        Some(Run { new_entry: Some(id), replaces, .. }) => {
-            write!(variables, "MIDGE_EVENT_ID={id}\0MIDGE_EVENT_REPLACES={replaces}\0")
-        }
-    };
 }
 
 #[cfg(test)]

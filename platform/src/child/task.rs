@@ -16,8 +16,6 @@ use crate::poll::{Interest, Poll, Token};
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(1);
 
-const TOO_LONG: &str = "it took too long";
-
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
     pub(crate) time: Duration,
@@ -52,8 +50,6 @@ struct Running {
     cause: Option<&'static str>,
     /// When the program gets the next signal.
     due: Instant,
-    /// The [`cause`](Self::cause) if the program still runs then.
-    overdue: &'static str,
 }
 
 /// At most one running program.
@@ -82,8 +78,7 @@ impl Task {
         // If this fails, the output is read when the program ends.
         let _ = poll.add(&output, token, Interest::Read);
         let due = now + limits.time;
-        let (cause, overdue) = (None, TOO_LONG);
-        self.0 = Some(Running { pid, output, limits, watcher, written: 0, cause, due, overdue });
+        self.0 = Some(Running { pid, output, limits, watcher, written: 0, cause: None, due });
         Ok(())
     }
 
@@ -121,23 +116,17 @@ impl Task {
             running.due = Instant::FAR_FUTURE;
             signal(running.pid, Signal::SIGKILL);
         } else {
-            let cause = running.overdue;
-            self.end(now, cause);
+            self.end(now, "it took too long");
         }
     }
 
     /// Lets the program run until this instant at most. Then it gets SIGTERM.
     pub(crate) fn limit(&mut self, until: Instant) {
-        self.end_at(until, TOO_LONG);
-    }
-
-    /// Does the same as [`limit`](Self::limit), with `cause` as the error in the [`Outcome`].
-    pub(crate) fn end_at(&mut self, until: Instant, cause: &'static str) {
         if let Some(running) = &mut self.0
             && running.cause.is_none()
             && until < running.due
         {
-            (running.due, running.overdue) = (until, cause);
+            running.due = until;
         }
     }
 

@@ -1,5 +1,4 @@
 //! Reads and writes the file `council`. The agent starts a helper process for each write.
-//! `docs/decisions/council.md` has the reasons for the order of the writes.
 
 use std::ffi::CStr;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -9,7 +8,7 @@ use nix::fcntl::{OFlag, PosixFadviseAdvice, openat, posix_fadvise, renameat};
 use nix::sys::stat::{Mode, fstat};
 use nix::unistd::{UnlinkatFlags, Whence, fdatasync, fsync, lseek, unlinkat};
 
-use super::slot::{Refusal, SLOT_BYTES, Slot, has_same_content, is_valid, sequence};
+use super::slot::{Refusal, SLOT_BYTES, Slot, is_valid, sequence};
 use crate::files::{lock, read_bytes};
 use crate::os;
 use crate::socket::Socket;
@@ -20,17 +19,11 @@ const NEW_NAME: &CStr = c"council.new";
 /// The offsets of the two slots in the file, in bytes. The slots share no sector, even if sectors have 4,096 bytes.
 pub(super) const OFFSETS: [u32; 2] = [0, 4_096];
 
-/// Each slot has two *mirrors*, at these distances. The newest record is only in one slot, and a torn write looks like
-/// later damage. So without a mirror, damage could take back a vote or a promise. The near one needs no further block
-/// of the disk. The far one is in another sector, even if sectors have 4,096 bytes. If the file cannot grow by that
-/// sector, the far mirror is in the [reserve](Files::reserve_space), at the offset of its slot.
-const NEAR_MIRROR: u32 = 2_048;
-const FAR_MIRROR: u32 = 8_192;
+/// Each slot has a *mirror* at this distance, in another sector. The newest record is only in one slot, and a torn write
+/// looks like later damage. So without a mirror, damage could take back a vote.
+pub(super) const MIRROR: u32 = 8_192;
 
-/// The first release cuts a long file at the last line end that it has read. So the file grows only with or after line
-/// ends behind its slots. There are several, because a byte may be damaged.
-const LINE_ENDS: &[u8] = &[b'\n'; 16];
-const LINE_ENDS_AT: u32 = OFFSETS[1] + SLOT_BYTES as u32;
+const FILE_BYTES: usize = (OFFSETS[1] + MIRROR) as usize + SLOT_BYTES;
 
 /// Where a record is written. The last record stays on the disk until the new one is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,8 +32,6 @@ pub(super) enum Place {
     NewFile,
     /// One slot of the present file.
     Slot(usize),
-    /// The record is the one that the agent has found at its start, and stays where it is: see [`adopt`].
-    Found,
 }
 
 /// The sequence number of the last write, and the place of the next one.
@@ -52,8 +43,9 @@ pub(super) struct NextWrite {
 
 impl NextWrite {
     /// The first write after the agent has started. `sequence` is the last number in the old file; 0 = there is none.
+    /// An earlier agent may have left data that is only in the system's cache, so this write creates a new file.
     pub(super) const fn after(sequence: u64) -> Self {
-        Self { sequence, place: if sequence == 0 { Place::NewFile } else { Place::Found } }
+        Self { sequence, place: Place::NewFile }
     }
 
     /// Returns the sequence number of a write that starts now.
@@ -82,15 +74,8 @@ pub(super) trait Disk {
     /// Reads both slots. Bypasses the system's cache, except for data that the system still has to write.
     fn read(&mut self) -> Result<[Slot; 2], Errno>;
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno>;
-    /// Writes the far mirror of the slot at this offset. The disk may have no room for it, which must not prevent a
-    /// vote.
-    fn write_far_mirror(&mut self, offset: u32, slot: &Slot);
-    /// The same for the near one.
-    fn write_near_mirror(&self, offset: u32, slot: &Slot);
     /// Whether there is room for a new file. Reserves it if necessary.
     fn has_reserve(&mut self) -> bool;
-    /// Writes the [`LINE_ENDS`], if there is room for them.
-    fn write_line_ends(&self);
     /// Waits until the written slots are on the disk.
     fn sync(&mut self) -> Result<(), Errno>;
     /// Replaces the present file with the new one.
@@ -107,9 +92,7 @@ pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<u
         Place::NewFile if !disk.has_reserve() && disk.open_alone().is_ok() => reuse(disk, slot),
         Place::NewFile => {
             disk.create()?;
-            OFFSETS.into_iter().try_for_each(|offset| disk.write(offset, slot))?;
-            // Both slots have this record, but the next one needs the line ends.
-            disk.write_line_ends();
+            fill(disk, slot)?;
             disk.sync()?;
             disk.rename()?;
             disk.sync_directory().map(|()| 0)
@@ -118,7 +101,6 @@ pub(super) fn write(disk: &mut impl Disk, place: Place, slot: &Slot) -> Result<u
             disk.open()?;
             write_slot(disk, at, slot).map(|()| 1 - at)
         }
-        Place::Found => adopt(disk, slot),
     }
 }
 
@@ -140,40 +122,14 @@ fn reuse(disk: &mut impl Disk, slot: &Slot) -> Result<usize, Errno> {
 fn write_slot(disk: &mut impl Disk, at: usize, slot: &Slot) -> Result<(), Errno> {
     let offset = *OFFSETS.get(at).ok_or(Errno::EINVAL)?;
     disk.write(offset, slot)?;
-    disk.write_far_mirror(offset, slot);
-    // A write of the first slot must not touch the sector of the second one.
-    if at == 1 {
-        disk.write_line_ends();
-    }
-    disk.write_near_mirror(offset, slot);
+    disk.write(offset + MIRROR, slot)?;
     disk.sync()
 }
 
-/// Takes over the file of an earlier agent: makes sure that the record in the slot `found` is on the disk, and not only
-/// in the system's cache. This needs no space, and fewer syncs than a new file. Returns the slot that the next write
-/// may overwrite.
-fn adopt(disk: &mut impl Disk, found: &Slot) -> Result<usize, Errno> {
-    disk.open_alone()?;
-    let slots = disk.read()?;
-    let [first, second] = slots.each_ref().map(sequence);
-    let newer = usize::from(second > first);
-    // A damaged slot may have a bad sector. A new file has another place on the disk.
-    if first == 0 || second == 0 || slots[newer] != *found {
-        return Err(Errno::ESTALE);
-    }
-    if first == second {
-        // The slots were synced before the file got its name. But the name may not be on the disk yet.
-        return disk.sync_directory().map(|()| 0);
-    }
-    if has_same_content(&slots[0], &slots[1]) {
-        // An agent writes to a slot only when the other one is on the disk. So the older slot is there.
-        return Ok(newer);
-    }
-    // The earlier agent may have had no room for this mirror, or may have run the first release.
-    disk.write_far_mirror(OFFSETS[newer], found);
-    disk.sync()?;
-    // If an earlier sync has failed, this one succeeds without a write. Only the disk itself shows what is there.
-    if disk.read()? == slots { Ok(1 - newer) } else { Err(Errno::ESTALE) }
+/// Writes both slots and their mirrors, so that later writes need no space.
+fn fill(disk: &mut impl Disk, slot: &Slot) -> Result<(), Errno> {
+    let mut offsets = OFFSETS.into_iter().flat_map(|offset| [offset, offset + MIRROR]);
+    offsets.try_for_each(|offset| disk.write(offset, slot))
 }
 
 /// The present file and the new one, in the state directory.
@@ -183,33 +139,21 @@ pub(super) struct Files<'a> {
     agent: &'a Socket,
     /// The file that was opened last.
     file: Option<OwnedFd>,
-    /// The disk had no room for the far mirror of the written slot.
-    pub(super) lacks_far_mirror: bool,
 }
 
 impl<'a> Files<'a> {
     pub(super) const fn new(directory: BorrowedFd<'a>, agent: &'a Socket) -> Self {
-        Self { directory, agent, file: None, lacks_far_mirror: false }
+        Self { directory, agent, file: None }
     }
 
     /// Creates the next new file, with empty slots, unless it has its full length already. So an agent can replace the
     /// present file even if the disk has filled up by then.
     fn reserve_space(&mut self) -> Result<(), Errno> {
         self.create()?;
-        if fstat(self.file()?)?.st_size as usize >= OFFSETS[1] as usize + SLOT_BYTES {
+        if fstat(self.file()?)?.st_size as usize >= FILE_BYTES {
             return Ok(());
         }
-        let empty = [0; SLOT_BYTES];
-        OFFSETS.into_iter().try_for_each(|offset| self.write(offset, &empty))
-    }
-
-    /// Writes a far mirror into the reserve. A sync of its own would double the time of the write. So this only asks
-    /// the system to begin writing, ahead of the sync of the slot.
-    fn write_to_reserve(&self, offset: u32, slot: &Slot) -> Result<(), Errno> {
-        let mut reserve = Self::new(self.directory, self.agent);
-        reserve.reserve_space()?;
-        reserve.write(offset, slot)?;
-        posix_fadvise(reserve.file()?, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED)
+        fill(self, &[0; SLOT_BYTES])
     }
 
     /// Fails if the agent of this helper has ended. A helper can run longer than its agent, and must not write to the
@@ -267,31 +211,15 @@ impl Disk for Files<'_> {
     fn read(&mut self) -> Result<[Slot; 2], Errno> {
         let file = self.file()?;
         posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED)?;
-        read_file(file).map_err(|_| Errno::EIO)
+        read_file(file).map(|content| content.slots).map_err(|_| Errno::EIO)
     }
 
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno> {
         write_at(self.file()?, offset, slot)
     }
 
-    fn write_far_mirror(&mut self, offset: u32, slot: &Slot) {
-        let Ok(file) = self.file() else { return };
-        let has_line_ends = fstat(file).is_ok_and(|it| it.st_size > LINE_ENDS_AT.into());
-        if !has_line_ends || write_at(file, offset + FAR_MIRROR, slot).is_err() {
-            self.lacks_far_mirror = self.write_to_reserve(offset, slot).is_err();
-        }
-    }
-
-    fn write_near_mirror(&self, offset: u32, slot: &Slot) {
-        let _ = self.file().and_then(|file| write_at(file, offset + NEAR_MIRROR, slot));
-    }
-
     fn has_reserve(&mut self) -> bool {
         Self::new(self.directory, self.agent).reserve_space().is_ok()
-    }
-
-    fn write_line_ends(&self) {
-        let _ = self.file().and_then(|file| write_at(file, LINE_ENDS_AT, LINE_ENDS));
     }
 
     fn sync(&mut self) -> Result<(), Errno> {
@@ -317,30 +245,11 @@ pub(super) struct Content {
 /// Reads the file, if it exists.
 pub(super) fn read(directory: BorrowedFd<'_>) -> Result<Option<Content>, Refusal> {
     let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
-    let open = |name| openat(directory, name, flags, Mode::empty());
-    let file = match open(NAME) {
-        Ok(file) => file,
-        Err(Errno::ENOENT) => return Ok(None),
-        Err(error) => return Err(Refusal::Unreadable(error)),
-    };
-    let mut slots = read_file(&file)?;
-    let are_valid = slots.each_ref().map(is_valid);
-    if are_valid[0] != are_valid[1] {
-        let damaged = usize::from(are_valid[0]);
-        // The first release writes no mirrors. One that is missing or outdated loses against the other slot.
-        let reserve = open(NEW_NAME).ok();
-        let in_reserve = reserve.as_ref().map(|reserve| (reserve, 0));
-        for (file, distance) in
-            [(&file, NEAR_MIRROR), (&file, FAR_MIRROR)].into_iter().chain(in_reserve)
-        {
-            let mut mirror = [0; SLOT_BYTES];
-            let _ = read_at(file, OFFSETS[damaged] + distance, &mut mirror);
-            if sequence(&mirror) > sequence(&slots[damaged]) {
-                slots[damaged] = mirror;
-            }
-        }
+    match openat(directory, NAME, flags, Mode::empty()) {
+        Ok(file) => read_file(&file).map(Some),
+        Err(Errno::ENOENT) => Ok(None),
+        Err(error) => Err(Refusal::Unreadable(error)),
     }
-    Ok(Some(Content { slots, has_damaged_slot: are_valid != [true; 2] }))
 }
 
 fn write_at(file: &OwnedFd, offset: u32, bytes: &[u8]) -> Result<(), Errno> {
@@ -354,7 +263,7 @@ fn read_at(file: &OwnedFd, offset: u32, slot: &mut Slot) -> Result<usize, Errno>
     read_bytes(file, slot)
 }
 
-fn read_file(file: &OwnedFd) -> Result<[Slot; 2], Refusal> {
+fn read_file(file: &OwnedFd) -> Result<Content, Refusal> {
     // Without this, Linux may read both slots at once, and fail for both if one has a bad sector.
     let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_RANDOM);
     read_slots(&mut |offset, slot| read_at(file, offset, slot))
@@ -366,7 +275,7 @@ fn read_file(file: &OwnedFd) -> Result<[Slot; 2], Refusal> {
 /// in the other slot is enough. All other errors are returned: the slot that cannot be read may have the newer record.
 pub(super) fn read_slots(
     read_slot: &mut dyn FnMut(u32, &mut Slot) -> Result<usize, Errno>,
-) -> Result<[Slot; 2], Refusal> {
+) -> Result<Content, Refusal> {
     let mut slots = [[0; SLOT_BYTES]; 2];
     let mut has_bad_sector = false;
     for (offset, slot) in OFFSETS.into_iter().zip(&mut slots) {
@@ -377,5 +286,14 @@ pub(super) fn read_slots(
             Err(error) => return Err(Refusal::Unreadable(error)),
         }
     }
-    Ok(slots)
+    let are_valid = slots.each_ref().map(is_valid);
+    if are_valid[0] != are_valid[1] {
+        let (damaged, mut mirror) = (usize::from(are_valid[0]), [0; SLOT_BYTES]);
+        // A torn write may have damaged the mirror, too. Nobody has relied on that record.
+        match read_slot(OFFSETS[damaged] + MIRROR, &mut mirror) {
+            Ok(_) | Err(Errno::EIO) => slots[damaged] = mirror,
+            Err(error) => return Err(Refusal::Unreadable(error)),
+        }
+    }
+    Ok(Content { slots, has_damaged_slot: are_valid != [true; 2] })
 }

@@ -30,7 +30,6 @@ impl Seeds {
 
     /// Removes a name that no other name of its list replaces.
     pub(super) fn give_up_name(&mut self, at: usize) {
-        self.has_lost_some |= !self.names[at].resolved;
         self.remove_name(at);
     }
 

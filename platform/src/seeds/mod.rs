@@ -80,7 +80,7 @@ pub(crate) struct Name {
     pub(crate) host: Host,
     port: u16,
     lookup: Lookup,
-    /// The last lookup found an address, and is not [out of date](Seeds::doubt_names).
+    /// The last lookup found an address.
     answers: bool,
     /// The log reports no failed lookup before this instant.
     quiet_until: Instant,
@@ -114,9 +114,6 @@ impl Name {
         self
     }
 
-    const fn doubt(&mut self) {
-        (self.answers, self.lookup) = (false, Lookup::Wanted);
-    }
 }
 
 /// An address from the list of a source, or from the lookup of a name in that list.
@@ -173,9 +170,6 @@ pub struct Seeds {
     changed: bool,
     /// A source other than [`Source::Peers`] has removed an address since the last [`sync`](Seeds::sync).
     user_removed_some: bool,
-    /// Since the last [`sync`](Seeds::sync), a source has lost seeds that the node has never got: a name that had never
-    /// resolved, or the end of a list.
-    has_lost_some: bool,
     ranking: Ranking,
     is_searching: bool,
 }
@@ -190,7 +184,6 @@ impl Seeds {
         left_out: [0; 2],
         changed: false,
         user_removed_some: false,
-        has_lost_some: false,
         ranking: Ranking { random: 0, family: Family::Unknown },
         is_searching: false,
     };
@@ -336,18 +329,6 @@ impl Seeds {
         is_list
     }
 
-    /// Notes that the end of a list is missing. A founder then waits as if those seeds had not answered.
-    pub(crate) const fn note_cut_list(&mut self) {
-        (self.has_lost_some, self.changed) = (true, true);
-    }
-
-    /// Whether the list of a source has an address, or a name whose last lookup has found one. A source that fails may
-    /// give an empty list, or an error message of one word.
-    pub(crate) fn has_hosts(&self, source: Source) -> bool {
-        self.found.iter().any(|found| found.source == source && found.name == 0)
-            || self.names.iter().any(|name| name.source == source && name.answers)
-    }
-
     /// Whether a part of the source's list did not fit, and there is space now.
     pub(crate) fn has_space_again(&self, source: Source) -> bool {
         let [addresses, names] = self.left_out.map(|sources| sources & bit(source) != 0);
@@ -378,9 +359,6 @@ impl Seeds {
         if !core::mem::take(&mut self.changed) {
             return;
         }
-        if core::mem::take(&mut self.has_lost_some) {
-            node.note_lost_seed();
-        }
         node.set_seeking(now, self.awaited != 0 || self.has_unresolved() || self.is_searching);
         let is_found = |seed: &Address| self.found.iter().any(|found| found.address == *seed);
         // If only remembered members are dropped, the user has changed nothing. So the log reports them at `debug`.
@@ -394,8 +372,6 @@ impl Seeds {
             let mut sources = self.found.iter().filter(|found| found.address == *seed);
             sources.all(|found| found.source == Source::Peers)
         };
-        let lists_own =
-            self.found.iter().any(|found| found.source != Source::Peers && is_own(found));
         let add_seeds = |node: &mut Node<N>, are_peers: bool| {
             for found @ Found { address, .. } in &self.found {
                 let is_new = !node.seeds().contains(address) && !is_own(found);
@@ -404,18 +380,20 @@ impl Seeds {
                     let _ = node.join(now, *address);
                 }
             }
-            node.describe_seeds(&is_peer, lists_own);
         };
         add_seeds(node, false);
         // The node contacts its first seeds most often, so remembered members (`is_peer`) have to come last. If a seed
-        // from another source stands behind one of them, all of them are dropped and added again. The node knows the
-        // other seeds by now, so a founder does not count these members as lost seeds.
+        // from another source stands behind one of them, all of them are dropped and added again.
         if node.seeds().iter().skip_while(|seed| !is_peer(seed)).any(|seed| !is_peer(seed)) {
             while let Some(peer) = node.seeds().iter().find(|seed| is_peer(seed)).copied() {
                 node.drop_seed(peer);
             }
         }
         add_seeds(node, true);
+        // A list that has not come, or has not been asked to its end, may name any number of members.
+        let is_open = self.is_waiting() || self.is_searching;
+        let unresolved = if is_open { u8::MAX } else { self.unresolved().count() as u8 };
+        node.describe_seeds(&is_peer, unresolved);
     }
 
     /// The addresses that [`sync`](Self::sync) has left out, and for which `is_own` no longer returns `true`.
@@ -499,16 +477,6 @@ impl Seeds {
         };
         let answers = |number| self.names.iter().any(|name| name.number == number && name.answers);
         self.found.iter().any(|found| answers(found.name) && is_live(found.address))
-    }
-
-    /// Whether the last lookup of a name has found no address, or there has been none yet.
-    pub(crate) fn has_failing_name(&self) -> bool {
-        self.names.iter().any(|name| !name.answers)
-    }
-
-    /// Makes all names count as failing until their next lookup, and plans it. The caller ends all running lookups.
-    pub(crate) fn doubt_names(&mut self) {
-        self.names.iter_mut().for_each(Name::doubt);
     }
 
     pub(crate) fn has_unresolved(&self) -> bool {

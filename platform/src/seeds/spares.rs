@@ -36,8 +36,6 @@ pub(crate) struct Spares {
     names: Vec<Name, NAMES>,
     /// The index of the name whose turn is next. Without turns, names that fail could keep others from a lookup.
     next_name: usize,
-    /// The index of the address that [`ask_again`](Self::ask_again) passes next.
-    next_address: usize,
     /// `false` only if the present search has nothing left to do. This saves a look at all entries.
     may_have_work: bool,
     /// The log has said that some entries find no space even here.
@@ -51,7 +49,6 @@ impl Spares {
         addresses: FnvIndexMap::new(),
         names: Vec::new(),
         next_name: 0,
-        next_address: 0,
         may_have_work: false,
         has_warned: false,
     };
@@ -209,33 +206,8 @@ impl Spares {
         })
     }
 
-    /// Like [`ask_next`](Self::ask_next), but all addresses take turns without end.
-    pub(crate) fn ask_again(&mut self, ask: &mut dyn FnMut(Address) -> bool) -> bool {
-        let all = || self.addresses.keys().enumerate();
-        let mut turns = all().skip(self.next_address).chain(all().take(self.next_address));
-        let asked = turns.find(|(_, (_, address))| ask(*address));
-        asked.map(|(at, _)| self.next_address = at + 1).is_some()
-    }
-
     pub(crate) fn count_names(&self) -> usize {
         self.names.len()
-    }
-
-    /// Like [`Seeds::has_failing_name`].
-    pub(crate) fn has_failing_name(&self) -> bool {
-        self.names.iter().any(|name| !name.answers)
-    }
-
-    /// Plans another lookup for each name that fails.
-    pub(crate) fn want_failing_names(&mut self) {
-        self.names.iter_mut().filter(|name| !name.answers).for_each(Name::want);
-        self.may_have_work = true;
-    }
-
-    /// Like [`Seeds::doubt_names`].
-    pub(crate) fn doubt_names(&mut self) {
-        self.names.iter_mut().for_each(Name::doubt);
-        self.may_have_work = true;
     }
 
     pub(crate) fn wants_lookup(&self) -> bool {

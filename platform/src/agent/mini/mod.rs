@@ -20,14 +20,13 @@ use nix::errno::Errno;
 
 use super::address_watch::AddressWatch;
 use super::advertise::{self, Choice, Known, NoChoice};
-use super::claim_log::ClaimLog;
 use super::clock::ClockWatch;
-use super::former_addresses::FormerAddresses;
+use super::lease_log::LeaseLog;
 use super::signals::{Request, Signals};
 use super::state_dir::StateDir;
 use super::udp::{Buffer, Received, Sent, Udp};
-use super::voting::Voting;
-use super::{Bootstrap, CAPACITY, NAMES, SIGNALS, Settings, StartError, UDP, start_node};
+use super::voting::{Voting, log_departure};
+use super::{Bootstrap, CAPACITY, NAMES, SIGNALS, Settings, StartError, UDP, start_node, voting_address};
 use crate::address::is_wildcard;
 use crate::helper;
 use crate::http::{Access, bind_unix};
@@ -116,12 +115,9 @@ struct Mini<'s> {
     session: SessionWatch,
     signals: Signals,
     hook: Hook,
-    claim_log: ClaimLog,
+    lease_log: LeaseLog,
     /// Watches whether other nodes can reach the node's address. `None` if `--advertise` or `--bind` gives the address.
     watch: Option<AddressWatch>,
-    /// Former addresses of this node, to which it returns if it is a voter. When the machine has one of them again, the
-    /// program ends, and its next start takes that address.
-    former: FormerAddresses,
     /// SIGINT came while the node was leaving or stopping.
     is_interrupted: bool,
     /// At its end, the program waits for the hook, but only until this instant. `None` while the node runs.
@@ -144,16 +140,10 @@ impl<'s> Mini<'s> {
         let open = |path| need(StateDir::open(path, cluster, keeps_vote, helper::fork));
         let state = settings.state_dir.map(open);
         let mut seeds = known_addresses(options, state.as_ref());
-        let (mut given, mut former) = (settings.network.advertise, FormerAddresses::NONE);
-        if let Some(state) = &state
-            && given.is_none()
-        {
-            former = FormerAddresses::read(state.parts().1, bound, keeps_vote);
-            if !keeps_vote {
-                former.wait(&mut poll, true);
-            }
-            given = former.take_for_start();
-        }
+        let state_dir = state.as_ref().map(StateDir::parts);
+        let mut voting = need(Voting::open(settings, state_dir, helper::fork));
+        let given = settings.network.advertise;
+        let given = given.or_else(|| voting_address::wait(&voting, bound, &mut poll, true));
         let choice = need(choose_address(given, bound, &seeds).map_err(StartError::Address));
         if choice.lacks_route {
             // Once there is a route, another address may be the right one. The running node cannot change to it.
@@ -166,23 +156,19 @@ impl<'s> Mini<'s> {
             );
         }
         let own = choice.address;
-        let state_dir = state.as_ref().map(StateDir::parts);
-        let mut add_voter = |voter| add_seed(&mut seeds, voter);
-        let (voting, id, record) =
-            need(Voting::new(settings, state_dir, own, helper::fork, &mut add_voter));
+        let identity = need(voting.begin(own));
+        identity.other_voters().for_each(|voter| add_seed(&mut seeds, voter));
         if let Some(source) = key_source(settings) {
             os::hide_memory();
             need(source.load(node).map_err(|error| StartError::Keys(source.path, error)));
         }
-        let tags = voting.tags(&settings.member.tags, own, record.as_ref());
-        need(start_node(settings, node, own, &tags, id, record.as_ref()));
+        need(start_node(settings, node, own, &settings.member.tags, &identity));
         let is_own = |seed: &Address| advertise::is_own(*seed, false, own, bound);
         for seed in seeds.iter().filter(|seed| !is_own(seed)) {
             // There is room for all seeds.
             let _ = node.join(os::now(), *seed);
         }
-        let listed = &options.seeds;
-        node.describe_seeds(&|seed| !listed.contains(seed), listed.iter().any(is_own));
+        node.describe_seeds(&|seed| !options.seeds.contains(seed), 0);
         let name = Quoted(&settings.member.name);
         let version = env!("CARGO_PKG_VERSION");
         say(
@@ -210,9 +196,8 @@ impl<'s> Mini<'s> {
             session: SessionWatch::default(),
             signals,
             hook: Hook::new(settings),
-            claim_log: ClaimLog::EMPTY,
+            lease_log: LeaseLog::EMPTY,
             watch: may_move.then_some(AddressWatch::NEW),
-            former,
             is_interrupted: false,
             ends_at: None,
             status: 0,
@@ -235,7 +220,7 @@ impl<'s> Mini<'s> {
                 Err(error) => return Err(StartError::System("wait for events", error)),
             }
             // If the machine slept or was paused, the node has to know this before it handles input.
-            self.voting.read_clock(&mut self.clock, self.node)?;
+            self.clock.read(self.node);
             for event in events.iter() {
                 match event.token() {
                     UDP => {
@@ -257,7 +242,6 @@ impl<'s> Mini<'s> {
             clients.run(now, &self.poll, self.node, &mut self.clock.time);
             self.hook.run(now, &self.poll, self.node);
         }
-        self.voting.finish(&mut self.poll, self.state.as_ref().map(StateDir::parts));
         Ok(())
     }
 
@@ -275,16 +259,15 @@ impl<'s> Mini<'s> {
     fn has_ended(&mut self) -> bool {
         let now = os::now();
         if self.ends_at.is_none() && (self.node.has_left() || self.node.may_stop()) {
+            log_departure(self.node);
             self.end_soon(now);
         }
         let is_over = |until| now >= until || !self.hook.is_needed();
         self.is_interrupted || self.ends_at.is_some_and(is_over)
     }
 
-    /// Gives up the leadership. The program ends when the hook has run.
+    /// The program ends when the hook has run.
     fn end_soon(&mut self, now: Instant) {
-        // A node that has left still leads if no other node could take over.
-        self.node.stop_leading(now);
         self.flush();
         self.ends_at = Some(self.hook.limit(now));
     }
@@ -350,16 +333,14 @@ impl<'s> Mini<'s> {
         {
             return;
         }
-        let own = self.node.status().own.address;
-        self.former.update(now, self.node, &self.voting);
+        let Status { own, joined, isolated, .. } = self.node.status();
+        let own = own.address;
         let is_lost = advertise::has_lost_address(own);
-        // Without `--keep-vote`, a voter would take the same address again at the next start, so ending the program
-        // would not help.
-        let can_move = self.options.settings.council.keeps_vote || !self.node.council().has_vote();
-        let is_doubtful = is_lost || can_move && self.former.may_move(self.node);
-        let should_choose = watch.note_doubt(now, is_doubtful);
-        let (address, what) = match self.former.find() {
-            Some(former) => (former, "has this address again, at which the node has its vote"),
+        let should_choose = watch.note_doubt(now, is_lost || isolated || !joined);
+        let (address, what) = match voting_address::find(&self.voting, self.bound) {
+            // The next start would take the same address again.
+            Some(voting) if voting == own => return,
+            Some(voting) => (voting, "has this address again, at which the node has its vote"),
             None if !should_choose => return,
             None if is_lost => (own, "no longer has this address"),
             None => match self.next_address().filter(|next| *next != own) {
@@ -372,6 +353,9 @@ impl<'s> Mini<'s> {
             format_args!("addr={address} note=\"this machine {what}; start midge-mini again\""),
         );
         self.status = 1;
+        // The node cannot hand over in order, so it gives up its leadership at once.
+        self.node.handle_disruption(now);
+        self.node.stop(now);
         self.end_soon(now);
     }
 
@@ -389,7 +373,7 @@ impl<'s> Mini<'s> {
     fn flush(&mut self) {
         let now = os::now();
         let state_dir = self.state.as_ref().map(StateDir::parts);
-        self.voting.run(now, &self.poll, state_dir, self.former.first(), self.node);
+        self.voting.run(now, &self.poll, state_dir, self.node);
         match self.voting.poll_trouble() {
             Some(Some(trouble)) => {
                 say(Level::Warn, format_args!("event=no_vote note=\"{trouble}\""));
@@ -399,7 +383,7 @@ impl<'s> Mini<'s> {
         }
         // When this node stops leading, it logs that before it sends any datagram. Otherwise the next leader could log
         // its leadership earlier.
-        self.claim_log.update(self.node, self.clock.time.window());
+        self.lease_log.update(self.node, self.clock.time.window());
         self.send();
         while let Some(event) = self.node.poll_event() {
             self.report(&event);
@@ -449,8 +433,7 @@ impl<'s> Mini<'s> {
             Event::NotSealed { from } => ("not_sealed", Some(from)),
             Event::NoKey { from } => ("no_key", Some(from)),
             Event::ParameterMismatch { address, .. } => ("parameter_mismatch", Some(address)),
-            Event::OtherCouncil { from, rival: false } => ("other_council", Some(from)),
-            Event::OtherCouncil { from, rival: true } => ("rival_council", Some(from)),
+            Event::OtherCouncil { from } => ("other_council", Some(from)),
             Event::IdConflict { first, .. } => ("id_conflict", Some(first)),
             Event::Refused { by, .. } => ("refused", Some(by)),
             _ => return,

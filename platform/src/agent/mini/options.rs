@@ -16,7 +16,6 @@ use crate::lines::{items, trim};
 use crate::logger::find_level;
 use crate::os::Strings;
 use crate::socket::{CPath, SocketPaths};
-use crate::tags::{NO_ROOM_FOR_KEEP_TAG, add_keep_tag};
 use crate::text::{cut, parse_number, parts, same_word};
 
 const HELP: &str = "\
@@ -26,7 +25,8 @@ usage: midge-mini [OPTION ...]
        midge-mini status [--api PATH]   print the leader and the members
 
   --join ADDR[:PORT],...       members to join through
-  --state-dir DIR              directory for the members and the vote
+  --state-dir DIR              directory for the members and the vote; without
+                               it, this node does not vote
   --keep-vote                  keep the vote when the address or the machine
                                changes; unsafe if a copy of DIR may run
   --bootstrap                  found a cluster if there is none
@@ -111,8 +111,8 @@ impl Options {
         if !parts(&member.tags, b',').any(|tag| tag == NO_LOCKS) {
             add_tag(&mut member.tags, NO_LOCKS);
         }
-        if council.keeps_vote && !add_keep_tag(&mut member.tags) {
-            misuse(format_args!("{NO_ROOM_FOR_KEEP_TAG}"));
+        if let Err(why) = options.settings.decline_vote_without_disk() {
+            misuse(format_args!("{why}"));
         }
         options
     }

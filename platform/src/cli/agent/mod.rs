@@ -14,7 +14,6 @@ use crate::address::exclude_each_other;
 use crate::agent::{self, Bootstrap, CouncilSettings, Memory, Nobody, Settings};
 use crate::logger;
 use crate::seeds::{Seeds, Source};
-use crate::tags::{NO_ROOM_FOR_KEEP_TAG, add_keep_tag};
 use crate::text::cut;
 pub(crate) use error::OptionError;
 pub(crate) use options::OPTIONS;
@@ -74,9 +73,7 @@ pub(crate) fn complete_settings(
             "--keep-vote: add --state-dir DIR, which is where this node stores its vote",
         ));
     }
-    if settings.council.keeps_vote && !add_keep_tag(&mut settings.member.tags) {
-        return Err(OptionError::Together(NO_ROOM_FOR_KEEP_TAG));
-    }
+    settings.decline_vote_without_disk().map_err(OptionError::Together)?;
     if let (Some(http), Some(metrics)) = (settings.api.http, settings.api.metrics)
         && exclude_each_other(http, metrics)
     {
@@ -94,6 +91,11 @@ pub(crate) fn complete_settings(
 fn check_founding(council: &CouncilSettings, has_state_dir: bool) -> Result<(), OptionError> {
     let founders = &council.founders;
     let is_repeated = |(at, founder)| founders[..at].contains(founder);
+    if council.constants.claim_lease_ms.is_some() && council.bootstrap != Bootstrap::FoundingClaim {
+        return Err(OptionError::Together(
+            "--claim-lease: add --bootstrap-cmd CMD: without a claim store, there is no claim",
+        ));
+    }
     match council.bootstrap {
         Bootstrap::No => Ok(()),
         Bootstrap::Members

@@ -8,7 +8,7 @@ use midge::seal::Sealing;
 
 use super::values::{
     add_founder, add_nameserver, add_network, add_seed, add_tag, checked, clock_segments, command,
-    number, path, set_address, set_advertised, set_bootstrap, set_lease, set_name, store,
+    number, path, set_address, set_advertised, set_bootstrap, set_claim_lease, set_lease, set_name, store,
 };
 use crate::address::{DEFAULT_PORT, HTTP_PORT};
 use crate::agent::{Bootstrap, Job};
@@ -56,7 +56,7 @@ pub(crate) const OPTIONS: &[Group] = &[
             name: "council",
             summary: "who leads the cluster",
             notes: text!(
-                "The --bootstrap options and --keep-vote need --state-dir.\n\n\
+                "Only a node with --state-dir votes. The --bootstrap options and --keep-vote need it.\n\n\
              example: midge agent --bootstrap --state-dir /var/lib/midge"
             ),
         }),
@@ -172,12 +172,17 @@ const COUNCIL: &[Opt] = &[
         text!("founders of a council: 1, 3, 5 or 7 nodes, the same list on each of them"),
     )
     .set(|settings, _, value| add_founder(&mut settings.council, value)),
-    Opt::new("bootstrap-cmd CMD", text!("program that prints the id of the founder")).set(
+    Opt::new("bootstrap-cmd CMD", text!("program that reads and writes the claim in an outside store")).set(
         |settings, _, value| {
             command(settings, Job::FoundingClaim, value)?;
             set_bootstrap(&mut settings.council, Bootstrap::FoundingClaim, value)
         },
     ),
+    Opt::new("claim-lease MS",
+        text!("how long a leader leads without an answer from --bootstrap-cmd; a cluster that has lost its voters heals \
+               after this time; 0 = never; only founders use this option; default 60000"),
+    )
+    .set(|settings, _, value| set_claim_lease(&mut settings.council.constants, value)),
     Opt::new("voters auto|N",
         text!("how many nodes vote: 1, 3, 5 or 7; auto (default): 3, or 5 above 60 members; only founders use this \
                option"),
@@ -204,14 +209,14 @@ const COUNCIL: &[Opt] = &[
         Ok(())
     }),
     Opt::new("eligible-after MS",
-        text!("as leader, let new members vote after MS; default 30000"),
+        text!("a healthy voter gives way only to members older than MS; default 30000"),
     )
     .set(|settings, _, value| {
         let ms = number(value, 0..=86_400_000, "milliseconds up to 86400000");
         store(&mut settings.council.eligible_after_ms, ms)
     }),
     Opt::new("lease MS",
-        text!("how long a leader leads without an answer from the voters; only founders use this option; default 1001"),
+        text!("how long a leader leads without an answer from the voters; only founders use this option; default 1000"),
     )
     .set(|settings, _, value| set_lease(&mut settings.council.constants, value)),
     Opt::new("require-clockbound", text!("vote and lead only while ClockBound gives the time")).set(

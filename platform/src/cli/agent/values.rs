@@ -208,12 +208,21 @@ pub(super) fn set_lease(constants: &mut Constants, value: &Value) -> Result<(), 
     let ms = parse_number(value.text.as_bytes()).and_then(|ms| u32::try_from(ms).ok());
     match ms.map(Constants::of_lease) {
         Some(times) if times.are_valid() => {
-            let Constants { drift_ppm, voters, .. } = *constants;
-            *constants = Constants { drift_ppm, voters, ..times };
+            let Constants { drift_ppm, voters, claim_lease_ms, .. } = *constants;
+            *constants = Constants { drift_ppm, voters, claim_lease_ms, ..times };
             Ok(())
         }
         _ => Err(OptionError::Is(*value, "not a number of milliseconds from 200 to 400000")),
     }
+}
+
+pub(super) fn set_claim_lease(constants: &mut Constants, value: &Value) -> Result<(), OptionError> {
+    const UNIT: &str = "milliseconds from 3000 to 3600000, or 0";
+    let claim_lease_ms = Some(number(value, 0..=u32::MAX.into(), UNIT)?);
+    let is_valid = Constants { claim_lease_ms, ..Constants::DEFAULT }.are_valid();
+    is_valid.ok_or(OptionError::NoNumber(*value, UNIT))?;
+    constants.claim_lease_ms = claim_lease_ms;
+    Ok(())
 }
 
 pub(super) fn clock_segments(value: &Value) -> Result<&'static [&'static str], OptionError> {

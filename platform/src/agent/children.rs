@@ -1,28 +1,24 @@
-//! Runs the programs of the options below, while the agent's loop goes on. At most five run at the same time: the
-//! programs of `--on-leader` and `--join-cmd`, two of `--bootstrap-cmd`, and one of the others.
+//! Runs the programs of the options below, while the agent's loop goes on. At most four run at the same time: the
+//! programs of `--on-leader`, `--join-cmd` and `--bootstrap-cmd`, and one of the others.
 //!
 //! - `--join-cmd` prints members through which this node can join. `join_command.rs` says when it runs.
-//! - `--bootstrap-cmd` prints the founding claim (`docs/glossary.md`). `claim_command.rs` says when it runs.
+//! - `--bootstrap-cmd` reads and writes the claim. `claim_command.rs` runs it.
 //! - `--on-leader` and `--on-event`, the hooks, run for events.
 //! - `--publish-cmd` runs on the leader, and gets the members that new nodes can join through.
 //!
 //! If a program fails, the output of its last successful run stays valid.
 
-mod claim;
-
-use core::fmt;
+use core::fmt::{self, Write as _};
 
 use midge::{Duration, Instant, Node};
 
-use super::claim_command::ClaimCommand;
+use super::claim_answers::ClaimAnswers;
+use super::claim_command::{self, ClaimCommand};
 use super::command_log::{CommandLog, Failure};
-use super::founding_claim::Run;
 use super::hooks::HookQueue;
-use super::join_command::JoinCommand;
-use super::pauses::{JitterBits, with_jitter};
+use super::join_command::{JitterBits, JoinCommand};
 use super::publish::Published;
 use super::variables::{VARIABLES_BYTES, write_for_command, write_for_event};
-use super::voting::Voting;
 use super::{PROGRAM, PROGRAM_TIME_LIMIT, Settings};
 use crate::api::events::{Events, Kind};
 use crate::child::{self, CommandLine, INPUT_BYTES, Limits, Program, Task, next_ended, reap};
@@ -35,12 +31,6 @@ use crate::socket::SocketPath;
 /// How long all programs of `--on-leader` together may run after the node has left or stopped.
 const FINAL_WAIT: Duration = Duration::from_secs(10);
 
-/// When an inquiry needs a new run of `--join-cmd`, a run from before has this long to end.
-const EARLIER_RUN_TIME: Duration = Duration::from_secs(1);
-
-/// What the log says of a run that had to make way for a later one.
-const OUTDATED: &str = "the agent has ended this run in favour of a later one";
-
 /// A hook or a `--join-cmd` that writes more than this gets SIGTERM. The output of a hook is ignored.
 const LONG_OUTPUT_BYTES: usize = 64 * 1024;
 
@@ -51,28 +41,21 @@ const OUTPUT_BYTES: usize = 4_096;
 #[derive(Debug)]
 pub(super) struct Outputs {
     seeds: [u8; LONG_OUTPUT_BYTES],
-    claim: [u8; OUTPUT_BYTES],
-    earlier_claim: [u8; OUTPUT_BYTES],
     /// The output of the other programs goes here, and overwrites itself.
     ignored: [u8; 512],
 }
 
 impl Outputs {
     pub(super) const EMPTY: Self =
-        Self { seeds: [0; _], claim: [0; _], earlier_claim: [0; _], ignored: [0; _] };
+Self { seeds: [0; _], ignored: [0; _] };
 
     const fn of(&mut self, place: usize) -> &mut [u8] {
-        match place {
-            SEEDS => &mut self.seeds,
-            CLAIM => &mut self.claim,
-            EARLIER_CLAIM => &mut self.earlier_claim,
-            _ => &mut self.ignored,
-        }
+        if place == SEEDS { &mut self.seeds } else { &mut self.ignored }
     }
 }
 
-/// The delay before the first run of `--join-cmd` and `--bootstrap-cmd`, up to 2.1 s. It is random, so nodes that boot
-/// together run these programs at different times.
+/// The delay before the first run of `--join-cmd`, up to 2.1 s. It is random, so nodes that boot together run the
+/// program at different times.
 const FIRST_JITTER: JitterBits = 21;
 
 /// The pause between two checks for changes to publish, up to 2.1 s. So one run of `--publish-cmd` can publish several
@@ -109,13 +92,13 @@ impl Job {
         matches!(self, Self::Leader | Self::Event)
     }
 
-    /// The index in [`Children::places`].
-    const fn place(self) -> usize {
+    /// The index in [`Children::places`]; `None` for the job of [`ClaimCommand`].
+    const fn place(self) -> Option<usize> {
         match self {
-            Self::Leader => LEADERSHIP,
-            Self::Seeds => SEEDS,
-            Self::FoundingClaim => CLAIM,
-            Self::Publish | Self::Event => OTHERS,
+            Self::Leader => Some(LEADERSHIP),
+            Self::Seeds => Some(SEEDS),
+            Self::FoundingClaim => None,
+            Self::Publish | Self::Event => Some(OTHERS),
         }
     }
 }
@@ -127,7 +110,6 @@ struct Place {
     /// The job of the program that started last, and its `MIDGE_EVENT_KIND`.
     job: Job,
     kind: &'static str,
-    started_at: Instant,
     /// When the agent repeats a failed start; otherwise zero.
     retry_at: Instant,
 }
@@ -138,7 +120,6 @@ impl Place {
             task: Task::default(),
             job,
             kind: "start",
-            started_at: Instant::ZERO,
             retry_at: Instant::ZERO,
         }
     }
@@ -162,14 +143,10 @@ impl Place {
 
 /// The place of `--on-leader`, which no other program may delay.
 const LEADERSHIP: usize = 0;
-/// The place of `--join-cmd`. An elected node waits only a few seconds for this program.
+/// The place of `--join-cmd`, for which a founder waits.
 const SEEDS: usize = 1;
-/// The place of `--bootstrap-cmd`, for the same reason.
-const CLAIM: usize = 2;
-/// Where a run of `--bootstrap-cmd` goes on beside later ones: see [`claim`].
-const EARLIER_CLAIM: usize = 3;
-const OTHERS: usize = 4;
-const PLACES: usize = 5;
+const OTHERS: usize = 2;
+const PLACES: usize = 3;
 
 #[derive(Debug)]
 pub(super) struct Children<'m> {
@@ -186,28 +163,28 @@ pub(super) struct Children<'m> {
     leader_hooks: HookQueue,
     published: Published,
     log: CommandLog,
-    claim_command: ClaimCommand,
+    pub(super) claim: ClaimCommand<'m>,
     join_command: JoinCommand,
     /// After the node has left or stopped, only `--on-leader` still runs, until this instant.
     ends_at: Option<Instant>,
 }
 
 impl<'m> Children<'m> {
-    pub(super) fn new(settings: &Settings, api: SocketPath, outputs: &'m mut Outputs) -> Self {
+    pub(super) fn new(settings: &Settings, api: SocketPath, (outputs, claim): (&'m mut Outputs, &'m mut claim_command::Output)) -> Self {
         let soon = with_jitter(os::now(), FIRST_JITTER);
         let mut children = Self {
             commands: settings.commands,
-            not_before: [soon, soon, Instant::ZERO, Instant::ZERO, Instant::ZERO],
+            not_before: [soon, Instant::ZERO, Instant::ZERO, Instant::ZERO, Instant::ZERO],
             environment: settings.environment,
             api,
-            places: [Job::Leader, Job::Seeds, Job::FoundingClaim, Job::FoundingClaim, Job::Event]
+            places: [Job::Leader, Job::Seeds, Job::Event]
                 .map(Place::new),
             outputs,
             hooks: HookQueue::new(false),
             leader_hooks: HookQueue::new(true),
             published: Published::new(settings.publish_interval),
             log: CommandLog::new(),
-            claim_command: ClaimCommand::NEW,
+            claim: ClaimCommand::new(settings, api, claim),
             join_command: JoinCommand::NEW,
             ends_at: None,
         };
@@ -224,6 +201,7 @@ impl<'m> Children<'m> {
     }
 
     pub(super) fn handle_output(&mut self, now: Instant) {
+        self.claim.handle_output(now);
         for (at, place) in self.places.iter_mut().enumerate() {
             place.task.handle_output(now, self.outputs.of(at));
         }
@@ -231,20 +209,22 @@ impl<'m> Children<'m> {
 
     /// Handles the programs that have ended. If the agent is process 1 of a container, it also reaps orphans, which
     /// earlier programs have started and left behind.
-    pub(super) fn handle_ends(
+    pub(super) fn handle_ends<const N: usize>(
         &mut self,
         now: Instant,
         (seeds, spares): (&mut Seeds, &mut Spares),
-        voting: &mut Voting,
+        node: &mut Node<N>,
+        answers: &mut ClaimAnswers,
     ) {
         while let Some((pid, ended)) = next_ended() {
+            self.claim.handle_end(now, (pid, ended), node, answers);
             let found = (0..PLACES).find_map(|at| {
                 let task = &mut self.places[at].task;
                 Some((at, task.handle_end(now, pid, ended, self.outputs.of(at))?))
             });
             reap(pid);
             let Some((at, outcome)) = found else { continue };
-            let Place { job, kind, started_at, .. } = self.places[at];
+            let Place { job, kind, .. } = self.places[at];
             if job == Job::Publish {
                 // Without this pause, a slow `--publish-cmd` that always fails would never let `--on-event` run.
                 self.not_before[job as usize] = now + RETRY_PAUSE;
@@ -253,19 +233,10 @@ impl<'m> Children<'m> {
                 // The metrics of hooks count only the programs of `--on-event`.
                 self.hooks.stats.failed += u64::from(job == Job::Event);
                 self.republish_after_failure(job);
-                if job == Job::FoundingClaim {
-                    self.finish_claim_run(at, now, Err(()), voting);
-                }
                 self.log_failure(now, (job, kind), (outcome.what, outcome.number), &outcome);
-            } else if self.ends_at.is_some() {
-                // The node has left or stopped, so it does not need the output.
-            } else if job == Job::Seeds {
-                if spares.take_lines(seeds, Source::Command, &self.outputs.seeds[..outcome.written])
-                {
-                    self.join_command.note_list(started_at);
-                }
-            } else if job == Job::FoundingClaim {
-                self.read_founding_claim(at, now, outcome.written, voting);
+            } else if job == Job::Seeds && self.ends_at.is_none() {
+                let text = &self.outputs.seeds[..outcome.written];
+                self.join_command.has_list |= spares.take_lines(seeds, Source::Command, text);
             }
         }
     }
@@ -274,25 +245,6 @@ impl<'m> Children<'m> {
         if job == Job::Publish {
             self.published.forget();
         }
-    }
-
-    /// Lets `--join-cmd` run again, because its earlier output may be out of date. A run from before has to end soon.
-    /// It may hang, because it began while the network was away.
-    pub(super) fn ask_for_seeds_again(&mut self, now: Instant) {
-        self.not_before[Job::Seeds as usize] = now;
-        self.join_command.ask_again(now);
-        self.places[SEEDS].task.end_at(now + EARLIER_RUN_TIME, OUTDATED);
-    }
-
-    /// Whether there is a `--join-cmd`, and it still has to print a present list.
-    pub(super) fn awaits_seeds(&self, seeds: &Seeds) -> bool {
-        self.commands[Job::Seeds as usize].is_some() && self.join_command.awaits_list(seeds)
-    }
-
-    /// Whether `--join-cmd` is running, and has started before this instant.
-    pub(super) fn seeks_seeds_since(&self, latest: Instant) -> bool {
-        let place = &self.places[SEEDS];
-        place.task.is_busy() && place.started_at < latest
     }
 
     fn log_failure(
@@ -318,15 +270,11 @@ impl<'m> Children<'m> {
     pub(super) fn advance<const N: usize>(
         &mut self,
         now: Instant,
-        (node, seeds): (&Node<N>, &Seeds),
-        voting: &mut Voting,
+        node: &Node<N>,
+        seeks_founders: bool,
         events: &Events,
         poll: &Poll,
     ) {
-        if node.knows_council() {
-            self.claim_command.note_council();
-        }
-        self.make_room_for_claim(now, &voting.claim, node);
         for at in 0..PLACES {
             let place = &mut self.places[at];
             place.task.handle_timeout(now);
@@ -335,24 +283,14 @@ impl<'m> Children<'m> {
                 .is_none_or(|until| at == LEADERSHIP && now < until && !place.has_reported_loss());
             if has_time && !place.task.is_busy() && now >= place.retry_at {
                 place.retry_at = Instant::ZERO;
-                self.start_next(at, now, (node, seeds), voting, events, poll);
+                self.start_next(at, now, node, seeks_founders, events, poll);
             }
         }
     }
 
     /// The program of a job, if the job has this place and its pause is over.
-    fn due_command(
-        &self,
-        job: Job,
-        at: usize,
-        now: Instant,
-        needs_fallback: bool,
-    ) -> Option<CommandLine> {
-        let is_due = if at == EARLIER_CLAIM {
-            job == Job::FoundingClaim && needs_fallback
-        } else {
-            job.place() == at && now >= self.not_before[job as usize]
-        };
+    fn due_command(&self, job: Job, at: usize, now: Instant) -> Option<CommandLine> {
+        let is_due = job.place() == Some(at) && now >= self.not_before[job as usize];
         self.commands[job as usize].filter(|_| is_due)
     }
 
@@ -360,33 +298,24 @@ impl<'m> Children<'m> {
         &mut self,
         at: usize,
         now: Instant,
-        (node, seeds): (&Node<N>, &Seeds),
-        voting: &mut Voting,
+        node: &Node<N>,
+        seeks_founders: bool,
         events: &Events,
         poll: &Poll,
     ) {
-        let fallback =
-            if at == EARLIER_CLAIM { self.due_fallback(now, &voting.claim, node) } else { None };
-        let needs_fallback = fallback.is_some();
         // In most rounds of the loop, no job is due. The buffers then need not be cleared.
-        if JOBS.into_iter().all(|job| self.due_command(job, at, now, needs_fallback).is_none()) {
+        if JOBS.into_iter().all(|job| self.due_command(job, at, now).is_none()) {
             return;
         }
         let (mut variables, mut input) = ([0; VARIABLES_BYTES], [0; INPUT_BYTES]);
         let (mut variables, mut input) =
             (TextBuffer::new(&mut variables), TextBuffer::new(&mut input));
         let prepared = JOBS.into_iter().find_map(|job| {
-            let command = self.due_command(job, at, now, needs_fallback)?;
-            if let Some(attempt) = fallback {
-                let kind =
-                    self.prepare_fallback(now, attempt, node, &mut voting.claim, &mut variables);
-                return Some((job, command, kind));
-            }
+            let command = self.due_command(job, at, now)?;
             let kind = self.prepare(
                 job,
                 now,
-                (node, seeds),
-                voting,
+node, seeks_founders,
                 events,
                 (&mut variables, &mut input),
             )?;
@@ -402,26 +331,16 @@ impl<'m> Children<'m> {
         let place = &mut self.places[at];
         let started = place.task.start(&program, limits, now, poll, PROGRAM);
         if started.is_ok() {
-            (place.job, place.kind, place.started_at) = (job, kind, now);
+            (place.job, place.kind) = (job, kind);
         }
         if let Err(error) = started {
             // A hook gets the same event again.
             place.retry_at = now + RETRY_PAUSE;
             self.not_before[job as usize] = place.retry_at;
             self.republish_after_failure(job);
-            if job == Job::FoundingClaim {
-                self.claim_command.note_failure(now);
-                let earlier = &mut self.places[EARLIER_CLAIM];
-                if voting.claim.is_overdue(now, earlier.started_at) {
-                    // That run may hang, and have the last free process or file descriptor.
-                    earlier.task.end(now, OUTDATED);
-                }
-            }
             let reason = Reason(error);
             let note = format_args!("cannot start it: {reason}; trying again");
             self.log_failure(now, (job, kind), ("start", error as i32), &note);
-        } else if job == Job::FoundingClaim && Run::founds(kind) {
-            voting.note_claim_begun(now, node.status().own.id);
         } else if job == Job::Event {
             self.hooks.mark_started();
         } else if job == Job::Leader {
@@ -435,8 +354,8 @@ impl<'m> Children<'m> {
         &mut self,
         job: Job,
         now: Instant,
-        (node, seeds): (&Node<N>, &Seeds),
-        voting: &Voting,
+        node: &Node<N>,
+        seeks_founders: bool,
         events: &Events,
         (variables, input): (&mut TextBuffer<'_>, &mut TextBuffer<'_>),
     ) -> Option<&'static str> {
@@ -444,23 +363,19 @@ impl<'m> Children<'m> {
             Job::Event => &mut self.hooks,
             Job::Leader => &mut self.leader_hooks,
             _ => {
-                let mut claim = None;
                 let (is_needed, kind, (pause, jitter)) = match job {
                     Job::Seeds => {
                         let (is_needed, pause) =
-                            self.join_command.plan(now, node, seeds, voting.awaits_founders());
+                            self.join_command.plan(now, node, seeks_founders);
                         (is_needed, "seeds", pause)
-                    }
-                    Job::FoundingClaim => {
-                        let (run, pause) = self.claim_command.plan(now, node, voting);
-                        claim = run;
-                        (run.is_some(), run.map_or("", |run| run.kind), pause)
                     }
                     _ => (self.published.update(now, node, input), "publish", PUBLISH_PAUSE),
                 };
                 self.not_before[job as usize] = with_jitter(now + pause, jitter);
                 if is_needed {
-                    write_for_command(node, (kind, claim), self.api, variables);
+                    write_for_command(node, kind, self.api, variables);
+                    // Writing to a text buffer cannot fail.
+                    let _ = write!(variables, "MIDGE_EVENT_ID={:016x}\0", node.record().node);
                 }
                 return is_needed.then_some(kind);
             }
@@ -475,24 +390,22 @@ impl<'m> Children<'m> {
     /// When [`advance`](Self::advance) is due. Hooks need no timer, because each event starts a round of the loop.
     /// `--publish-cmd` can wait for the next round.
     pub(super) fn poll_timeout(&self) -> Instant {
-        let due = |job: Job| {
+        let due = |(job, at): (Job, usize)| {
             let has_timer = !job.is_hook() && self.commands[job as usize].is_some();
             let may_run = has_timer && self.ends_at.is_none();
             let next_run =
                 if may_run { self.not_before[job as usize] } else { Instant::FAR_FUTURE };
-            self.places[job.place()].poll_timeout(next_run)
+            self.places[at].poll_timeout(next_run)
         };
-        let earlier_claim = self.places[EARLIER_CLAIM].task.poll_timeout();
-        [Job::Leader, Job::Seeds, Job::FoundingClaim, Job::Event]
-            .map(due)
-            .into_iter()
-            .fold(earlier_claim, Instant::min)
+        let jobs = [(Job::Leader, LEADERSHIP), (Job::Seeds, SEEDS), (Job::Event, OTHERS)];
+        jobs.into_iter().map(due).fold(self.claim.task.poll_timeout(), Instant::min)
     }
 
     /// Ends all programs except that of `--on-leader`, which may still have to report the end of the leadership.
     /// Returns whether the agent still has to wait for a program.
     pub(super) fn stop(&mut self, now: Instant, events: &Events) -> bool {
         let until = *self.ends_at.get_or_insert(now + FINAL_WAIT);
+        self.claim.abandon();
         let [leadership, others @ ..] = &mut self.places;
         for place in &mut *others {
             place.task.end(now, "");
@@ -519,4 +432,8 @@ impl<'m> Children<'m> {
         leadership.retry_at = leadership.retry_at.max(now);
         true
     }
+}
+
+fn with_jitter(time: Instant, bits: JitterBits) -> Instant {
+    time + Duration::from_micros(os::random_or_time() & ((1 << bits) - 1))
 }

@@ -12,9 +12,9 @@ use crate::os;
 
 /// The last claim in the log: its fencing token, and its end.
 #[derive(Debug)]
-pub(super) struct ClaimLog(u64, Instant);
+pub(super) struct LeaseLog(u64, Instant);
 
-impl ClaimLog {
+impl LeaseLog {
     pub(super) const EMPTY: Self = Self(0, Instant::ZERO);
 
     /// Writes a log line if the claim has changed. In this line, `claim` is the fencing token, or 0 if this node does
@@ -25,7 +25,7 @@ impl ClaimLog {
         }
         let now = os::now();
         let claim = match node.leader(now, window).valid {
-            Validity::Yes(until) => Self(node.council().record().term.token(), until.mono),
+            Validity::Yes(until) => Self(node.record().term.token(), until.mono),
             _ => Self::EMPTY,
         };
         if (claim.0, claim.1) != (self.0, self.1) {
