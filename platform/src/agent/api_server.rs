@@ -11,8 +11,8 @@ use crate::http::{BindError, Buffers, LISTENERS, Server};
 use crate::logger::say;
 use crate::os;
 use crate::poll::{Event, Poll};
-use crate::tags::Holds;
 use crate::socket::SocketPath;
+use crate::tags::Holds;
 
 /// The shortest time between two lines in the log about refused clients.
 const REFUSALS_INTERVAL: Duration = Duration::from_secs(60);

@@ -46,8 +46,7 @@ pub(super) struct Outputs {
 }
 
 impl Outputs {
-    pub(super) const EMPTY: Self =
-Self { seeds: [0; _], ignored: [0; _] };
+    pub(super) const EMPTY: Self = Self { seeds: [0; _], ignored: [0; _] };
 
     const fn of(&mut self, place: usize) -> &mut [u8] {
         if place == SEEDS { &mut self.seeds } else { &mut self.ignored }
@@ -116,12 +115,7 @@ struct Place {
 
 impl Place {
     fn new(job: Job) -> Self {
-        Self {
-            task: Task::default(),
-            job,
-            kind: "start",
-            retry_at: Instant::ZERO,
-        }
+        Self { task: Task::default(), job, kind: "start", retry_at: Instant::ZERO }
     }
 
     /// Whether the program that started last is that of `--on-leader`, for the event `lost_leader`.
@@ -170,15 +164,18 @@ pub(super) struct Children<'m> {
 }
 
 impl<'m> Children<'m> {
-    pub(super) fn new(settings: &Settings, api: SocketPath, (outputs, claim): (&'m mut Outputs, &'m mut claim_command::Output)) -> Self {
+    pub(super) fn new(
+        settings: &Settings,
+        api: SocketPath,
+        (outputs, claim): (&'m mut Outputs, &'m mut claim_command::Output),
+    ) -> Self {
         let soon = with_jitter(os::now(), FIRST_JITTER);
         let mut children = Self {
             commands: settings.commands,
             not_before: [soon, Instant::ZERO, Instant::ZERO, Instant::ZERO, Instant::ZERO],
             environment: settings.environment,
             api,
-            places: [Job::Leader, Job::Seeds, Job::Event]
-                .map(Place::new),
+            places: [Job::Leader, Job::Seeds, Job::Event].map(Place::new),
             outputs,
             hooks: HookQueue::new(false),
             leader_hooks: HookQueue::new(true),
@@ -312,13 +309,8 @@ impl<'m> Children<'m> {
             (TextBuffer::new(&mut variables), TextBuffer::new(&mut input));
         let prepared = JOBS.into_iter().find_map(|job| {
             let command = self.due_command(job, at, now)?;
-            let kind = self.prepare(
-                job,
-                now,
-node, seeks_founders,
-                events,
-                (&mut variables, &mut input),
-            )?;
+            let kind =
+                self.prepare(job, now, node, seeks_founders, events, (&mut variables, &mut input))?;
             Some((job, command, kind))
         });
         let Some((job, command, kind)) = prepared else { return };
@@ -365,8 +357,7 @@ node, seeks_founders,
             _ => {
                 let (is_needed, kind, (pause, jitter)) = match job {
                     Job::Seeds => {
-                        let (is_needed, pause) =
-                            self.join_command.plan(now, node, seeks_founders);
+                        let (is_needed, pause) = self.join_command.plan(now, node, seeks_founders);
                         (is_needed, "seeds", pause)
                     }
                     _ => (self.published.update(now, node, input), "publish", PUBLISH_PAUSE),

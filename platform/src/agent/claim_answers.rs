@@ -91,7 +91,8 @@ impl ClaimAnswers {
 /// Call this when the node has left.
 pub(super) fn log_kept_claim<const N: usize>(node: &Node<N>) {
     if node.has_kept_claim() {
-        let note = "cannot write that the cluster has ended, so the next one has to take the claim over";
+        let note =
+            "cannot write that the cluster has ended, so the next one has to take the claim over";
         say(Level::Warn, format_args!("claim_store=kept note=\"{note}\""));
     }
 }

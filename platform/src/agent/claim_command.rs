@@ -63,7 +63,8 @@ impl<'m> ClaimCommand<'m> {
         }
         let (variables, environment) = (variables.written(), self.environment);
         let program = Program { command, input: &[], variables, environment };
-        let limits = Limits { time: ClaimAnswers::time_limit(node), output_bytes: self.output.len() };
+        let limits =
+            Limits { time: ClaimAnswers::time_limit(node), output_bytes: self.output.len() };
         if let Err(error) = self.task.start(&program, limits, now, poll, PROGRAM) {
             answers.handle(now, node, Err(&format_args!("cannot start it: {}", Reason(error))));
         }

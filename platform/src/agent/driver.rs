@@ -17,19 +17,19 @@ use nix::errno::Errno;
 use super::api_server::ApiServer;
 use super::children::Children;
 use super::claim_answers::{ClaimAnswers, log_kept_claim};
-use super::founding::Founding;
-use super::lease_log::LeaseLog;
-use super::readiness::Readiness;
 use super::clock::ClockWatch;
+use super::founding::Founding;
 use super::joining::Joining;
+use super::lease_log::LeaseLog;
 use super::networks::allows;
+use super::readiness::Readiness;
 use super::signals::{Request, Signals};
 use super::systemd::Manager;
 use super::udp::{Buffer, Received, Sent, Udp};
 use super::voting::{Voting, log_departure};
 use super::{
-    Bootstrap, CAPACITY, DISK, EMBEDDER, Embedder, NAMES, PROGRAM, SIGNALS, Settings, StartError, UDP,
-    log_lines, start_node_with_locks,
+    Bootstrap, CAPACITY, DISK, EMBEDDER, Embedder, NAMES, PROGRAM, SIGNALS, Settings, StartError,
+    UDP, log_lines, start_node_with_locks,
 };
 use crate::address::can_send_to;
 use crate::api::events::Kind;
@@ -314,7 +314,8 @@ impl<E: Embedder> Driver<'_, E> {
         }
         self.update_counters();
         let voting = self.voting_status(now);
-        let ApiServer { server, has_work, about, events, counters, holds, is_ready, .. } = &mut self.api;
+        let ApiServer { server, has_work, about, events, counters, holds, is_ready, .. } =
+            &mut self.api;
         let mut api = Api {
             node: self.node,
             seeds: self.joining.seeds,

@@ -332,8 +332,7 @@ impl<'s> Joining<'s> {
                 self.seeds.set_addresses(Source::Peers, &state.peers);
             }
             let may_reach = |address| can_send_to(bound, address) && !is_own(address, false);
-            let sender =
-                Sender { has_room: &|| udp.has_room_to_spare(), may_reach: &may_reach };
+            let sender = Sender { has_room: &|| udp.has_room_to_spare(), may_reach: &may_reach };
             self.search.run(now, node, self.seeds, self.spares, need, &sender);
         }
         self.seeds.sync(node, now, &is_own);
@@ -418,4 +417,3 @@ pub(super) const fn is_alone(status: &Status) -> bool {
 pub(super) fn lacks_leader<const N: usize>(now: Instant, node: &Node<N>) -> bool {
     node.knows_council() && !has_leader(now, node)
 }
-

@@ -4,10 +4,10 @@ use core::mem::MaybeUninit;
 
 use midge::Node;
 
-use super::{CAPACITY, claim_command};
 use super::children::Outputs;
 use super::join_file::Answer;
 use super::name_lookup::Resolvers;
+use super::{CAPACITY, claim_command};
 use crate::api::events::Events;
 use crate::files::FILE_BYTES;
 use crate::http::Buffers;

@@ -64,26 +64,26 @@ use crate::keys::{SessionWatch, log_sealing};
 use crate::locks::Locks;
 use crate::os;
 use crate::poll::{Interest, Poll, Token};
-use crate::tags::Holds;
 use crate::socket::SocketPath;
+use crate::tags::Holds;
 use api_server::ApiServer;
 pub(crate) use api_server::{Serve, serve_clients};
 use api_socket::ApiListener;
 use children::Children;
 pub(crate) use children::Job;
 pub(crate) use claim_answers::ClaimAnswers;
-use founding::Founding;
-use lease_log::LeaseLog;
-use readiness::Readiness;
 use clock::ClockWatch;
 use driver::Asked;
 pub(crate) use driver::Driver;
 pub(crate) use embedder::{Embedder, Nobody};
+use founding::Founding;
 use joining::{Joining, Space};
 pub(crate) use key_functions::{KEY_FUNCTIONS, KeyFunctions};
+use lease_log::LeaseLog;
 pub(crate) use memory::Memory;
 pub(crate) use mini::run as run_mini;
 pub(crate) use networks::{Network, Networks};
+use readiness::Readiness;
 pub(crate) use settings::ApiSettings;
 pub(crate) use settings::{Bootstrap, CouncilSettings, NetworkSettings, Settings};
 use signals::Signals;
@@ -148,7 +148,13 @@ pub(crate) fn prepare<'s, E: Embedder>(
         }
         source.load(node).map_err(|error| StartError::Keys(source.path, error))?;
     }
-    start_node_with_locks(settings, (node, locks), choice.address, &settings.member.tags, &identity)?;
+    start_node_with_locks(
+        settings,
+        (node, locks),
+        choice.address,
+        &settings.member.tags,
+        &identity,
+    )?;
     let directory = joining.state_dir().map(|(_, directory, _)| directory);
     let mut keys = KeyOrders::new(settings.keys.source(), start_helper, DISK);
     keys.start(directory, node, messages);

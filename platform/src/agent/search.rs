@@ -50,9 +50,7 @@ impl Need {
             Self::Leader
         } else if lacks_leader || is_alone(&node.status()) {
             Self::Member
-        } else if node.knows_council()
-            && !node.record().has_vote()
-        {
+        } else if node.knows_council() && !node.record().has_vote() {
             Self::None
         } else {
             Self::Once
@@ -149,8 +147,7 @@ impl Search {
             self.pause_since = now;
         }
         let next_seed = node.seeds().get(self.asked_seeds).copied();
-        let next_seed =
-            next_seed.filter(|_| node.record().has_vote() && !self.is_over);
+        let next_seed = next_seed.filter(|_| node.record().has_vote() && !self.is_over);
         let goes_on = has_work || next_seed.is_some();
         if goes_on && now >= self.next_step {
             let mut ask = |address| {

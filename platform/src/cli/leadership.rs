@@ -6,7 +6,7 @@
 use std::mem;
 use std::os::fd::BorrowedFd;
 
-use midge::node::requests::TIMEOUT as QUORUM_TIMEOUT;
+use midge::council::REQUEST_TIMEOUT as QUORUM_TIMEOUT;
 use midge::{Duration, Instant};
 
 use super::client::{REQUEST_BYTES, contains, start_request};

@@ -282,8 +282,9 @@ impl LeasedCommand {
                 }
                 os::exit(WAIT_TIMED_OUT);
             }
+            let next = lease.show_job(now).min(lease.poll_timeout());
             let sources = [Some(wrapper.signals.as_fd()), lease.source(), None];
-            wait(&wrapper.alarm, until, lease.show_job(now).min(lease.poll_timeout()), sources);
+            wait(&wrapper.alarm, until, next, sources);
         }
     }
 
@@ -324,8 +325,8 @@ impl LeasedCommand {
         (token, mut certificate): (u64, Certificate),
     ) -> Option<(u64, Certificate)> {
         while os::now() < start_at {
-            let sources = [Some(self.wrapper.signals.as_fd()), lease.source(), None];
             let next = lease.show_job(os::now()).min(lease.poll_timeout());
+            let sources = [Some(self.wrapper.signals.as_fd()), lease.source(), None];
             wait(&self.wrapper.alarm, start_at, next, sources);
             self.handle_signals(lease);
             let now = os::now();

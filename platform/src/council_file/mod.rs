@@ -23,8 +23,8 @@ use crate::poll::{Poll, Token};
 use crate::socket::Socket;
 use disk::{Content, Disk as _, Files, NextWrite, Place};
 pub use slot::NewId;
-pub(crate) use slot::{Owner, Refusal};
 use slot::Slot;
+pub(crate) use slot::{Owner, Refusal};
 
 /// A disk is slow if a write takes longer than this. Such a write delays elections.
 const SLOW: Duration = Duration::from_millis(1_000);

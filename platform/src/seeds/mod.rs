@@ -113,7 +113,6 @@ impl Name {
         (self.answers, self.lookup) = (with_port(found, self.port).next().is_some(), Lookup::None);
         self
     }
-
 }
 
 /// An address from the list of a source, or from the lookup of a name in that list.

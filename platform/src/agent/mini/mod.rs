@@ -26,7 +26,9 @@ use super::signals::{Request, Signals};
 use super::state_dir::StateDir;
 use super::udp::{Buffer, Received, Sent, Udp};
 use super::voting::{Voting, log_departure};
-use super::{Bootstrap, CAPACITY, NAMES, SIGNALS, Settings, StartError, UDP, start_node, voting_address};
+use super::{
+    Bootstrap, CAPACITY, NAMES, SIGNALS, Settings, StartError, UDP, start_node, voting_address,
+};
 use crate::address::is_wildcard;
 use crate::helper;
 use crate::http::{Access, bind_unix};

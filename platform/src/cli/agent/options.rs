@@ -8,7 +8,8 @@ use midge::seal::Sealing;
 
 use super::values::{
     add_founder, add_nameserver, add_network, add_seed, add_tag, checked, clock_segments, command,
-    number, path, set_address, set_advertised, set_bootstrap, set_claim_lease, set_lease, set_name, store,
+    number, path, set_address, set_advertised, set_bootstrap, set_claim_lease, set_lease, set_name,
+    store,
 };
 use crate::address::{DEFAULT_PORT, HTTP_PORT};
 use crate::agent::{Bootstrap, Job};
