@@ -82,7 +82,7 @@ fn job_sets_the_tag_again_after_a_restart_of_the_agent() {
 fn job_runs_and_warns_once_if_its_tag_is_refused() {
     let council = council_of_one();
     let agent = &council.agents[0];
-    run(agent, &["tag", "leader-job=no"]);
+    run(agent, &["tag", "set", "leader-job=no"]);
     let output = lead(agent, &["--", "sleep", "6"]).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert_eq!(stderr(&output).matches("a lasting tag").count(), 1, "{output:?}");
@@ -105,6 +105,6 @@ fn waiting_job_fails_when_its_node_gets_the_tag_voter_never() {
     let agent = Agent::start(&without_council(&directory));
     let mut job = Running::start(lead(&agent, &["--wait=60", "--", "true"]).stderr(Stdio::null()));
     wait_for_tag(&agent, &agent, "leader-job", Some("yes"));
-    run(&agent, &["tag", "voter=never"]);
+    run(&agent, &["tag", "set", "voter=never"]);
     assert_eq!(job.wait().unwrap().code(), Some(125));
 }
