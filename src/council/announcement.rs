@@ -197,7 +197,7 @@ impl Announcements {
             self.spread(swim, now.mono);
         }
         if self.sends_left > 0 && now.mono >= self.tick_at {
-            let peers = u8::try_from(swim.live_count() - 1).unwrap_or(u8::MAX);
+            let peers = u8::try_from(swim.peer_count()).unwrap_or(u8::MAX);
             let sends = self.sends_left.min(GOSSIP_FANOUT as u8);
             (self.sends_left, self.sends_due) = (self.sends_left - sends, sends.min(peers));
             let period = swim.period().min(Duration::from_secs(1));
@@ -275,7 +275,7 @@ impl Announcements {
     pub(super) fn poll_receiver<const N: usize>(&mut self, swim: &Swim<N>) -> Option<Address> {
         self.answers.pop().or_else(|| {
             self.sends_due = self.sends_due.checked_sub(1)?;
-            self.turn = (self.turn + 1).checked_rem(swim.live_count() as usize - 1)?;
+            self.turn = (self.turn + 1).checked_rem(swim.peer_count())?;
             swim.live_peer(self.turn).map(|it| it.address)
         })
     }

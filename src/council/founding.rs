@@ -326,7 +326,7 @@ impl Founding {
             let founder = self.lowest(now).unwrap_or(NOBODY);
             return Some((to, Intent { is_answer: true, founder, list }));
         }
-        let peers = swim.live_count() as usize - 1;
+        let peers = swim.peer_count();
         let founder = if self.rounds > 0 { kernel.me().id } else { NOBODY };
         if self.list.is_empty() {
             self.asks_left = if founder == NOBODY { 0 } else { self.asks_left.min(peers) };

@@ -186,7 +186,7 @@ impl Steward {
         healthy: &[Candidate],
     ) {
         let is_short = self.short_since.is_some();
-        let count = swim.live_count() as usize - 1;
+        let count = swim.peer_count();
         let is_new = |it: &Member<'_>| kernel.peer(it.id).is_none() && !has_vote(kernel, it);
         let mut best = Vec::<_, { BEST + 1 }>::new();
         let luck = swim.draw_id();

@@ -111,9 +111,14 @@ impl<const N: usize> Swim<N> {
         self.table.row_in_probe_order(at).map(|slot| self.view(slot, self.row(slot)))
     }
 
+    /// How many other members are live.
+    pub(crate) fn peer_count(&self) -> usize {
+        self.table.order.len()
+    }
+
     /// All other live members.
     pub(crate) fn live_peers(&self) -> impl Iterator<Item = Member<'_>> {
-        (0..self.table.order.len()).filter_map(|at| self.live_peer(at))
+        (0..self.peer_count()).filter_map(|at| self.live_peer(at))
     }
 
     /// When the state of a member has last changed.
@@ -142,7 +147,7 @@ impl<const N: usize> Swim<N> {
         self.find(&address).map(|slot| self.row(slot))
     }
 
-    /// How many members are live, this node included.
+    /// How many members are live. This node counts until it leaves.
     pub(crate) fn live_count(&self) -> u32 {
         self.table.live_count()
     }
