@@ -3,14 +3,13 @@
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::thread::sleep;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use midge_agent::monotonic;
 use nix::sys::signal::Signal;
 
 use crate::claims::{Claim, claims, conflict};
-use crate::harness::{Agent, Directory, Options, eventually, wait_for_one_view};
+use crate::harness::{Agent, Directory, Options, command_with_default_signals, eventually, stdout, wait_for_one_view};
 
 /// Options of an agent that may vote at once and logs its claims. No other process uses the agent's address, so the
 /// agent can use it again after a restart.
@@ -197,20 +196,12 @@ impl Council {
         self.options[agent].more.retain(|option| !option.starts_with("--state-dir"));
     }
 
-    /// Suspends the only voter for longer than its lease, and changes its seeds meanwhile. A new seed might belong to a
-    /// recovered council, so the voter has to meet it before it leads again.
-    pub(crate) fn assert_meets_a_member_before_it_leads(&self, change_seeds: impl FnOnce()) {
-        let voter = &self.agents[0];
-        voter.signal(Signal::SIGSTOP);
-        sleep(Duration::from_secs(3));
-        change_seeds();
-        let before = voter.log().len();
-        voter.signal(Signal::SIGCONT);
-        let until_it_leads = eventually("the voter leads again", || {
-            let log = voter.log();
-            log[before..].split_once("event=leader ").map(|it| it.0.to_string()).ok_or(log)
-        });
-        assert!(until_it_leads.contains("event=member_joined"), "{}", voter.log());
+    /// Sends SIGTERM to these agents at once, and waits until they have ended.
+    pub(crate) fn terminate(&mut self, agents: &[usize]) {
+        agents.iter().for_each(|at| self.agents[*at].signal(Signal::SIGTERM));
+        for &at in agents {
+            assert_eq!(self.agents[at].wait_for_end().code(), Some(0));
+        }
     }
 
     /// Kills these agents if they still run, and starts them again at their old addresses.
@@ -278,6 +269,28 @@ impl Council {
             let last = claims.last().filter(|c| c.token > token && c.until_us > now_us());
             last.copied().ok_or_else(|| format!("{claims:?}"))
         })
+    }
+
+    /// Waits until all agents name the same leader. Returns its fencing token.
+    pub(crate) fn wait_for_one_leader(&self) -> u64 {
+        eventually("all agents name one leader", || {
+            let token = self.leader_after(0).token;
+            for agent in &self.agents {
+                let answer = agent.get("/v1/leader")?;
+                if answer["valid"] == "no" || answer["token"] != token {
+                    return Err(format!("{}: {answer}", agent.addr()));
+                }
+            }
+            Ok(token)
+        })
+    }
+
+    /// Takes a lock through this agent, and gives it back. Returns its fencing token.
+    pub(crate) fn lock_token(&self, agent: usize) -> u64 {
+        let api = self.agents[agent].api().to_str().expect("UTF-8");
+        let lock = ["lock", "probe", "--wait=60", "--api", api, "--", "printenv", "MIDGE_TOKEN"];
+        let output = command_with_default_signals(&lock).output().expect("the binary runs");
+        stdout(&output).trim().parse().unwrap_or_else(|_| panic!("{output:?}"))
     }
 
     /// Waits until an agent other than `agent` leads. While `agent` leads, this function tells it to transfer its

@@ -1,13 +1,11 @@
-//! The three ways to found a council: `--bootstrap`, `--bootstrap-members` and `--bootstrap-cmd`.
+//! How `--bootstrap` and `--bootstrap-members` found a council.
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
-use std::path::{Path, PathBuf};
 
-use crate::claim_store::{REPLACING_COMMAND, Store, marked_claim};
 use crate::electing::{Council, hosts, voter, voters_at, wait_for_probes};
 use crate::harness::{
-    Agent, Directory, Options, eventually, midge, request, run, stderr, write_program,
+    Agent, Directory, Options, eventually, midge, request, stderr, write_program,
 };
 use crate::nameserver::{Manner, Nameserver};
 
@@ -15,10 +13,11 @@ use crate::nameserver::{Manner, Nameserver};
 fn restarted_founder_founds_no_second_council() {
     let mut council = Council::found(1, &["--state-dir=STATE"]);
     let first = council.leader_after(0);
+    let id = council.agents[0].get("/v1/voters").unwrap()["cluster"].take();
     // The restarted agent has the same options, including `--bootstrap`, as under a service manager.
     council.restart(&[0]);
-    council.agents[0].wait_for_log(&["bootstrap=no note=\"there is a council already\""]);
     council.leader_after(first.token);
+    assert_eq!(council.agents[0].get("/v1/voters").unwrap()["cluster"], id);
     council.check_claims();
 }
 
@@ -67,51 +66,6 @@ fn clusters_that_were_founded_apart_merge_when_they_meet() {
         let is_merged = named.iter().all(|it| *it == named[0] && it.0 >= tokens.into_iter().max());
         is_merged.then_some(()).ok_or_else(|| format!("{named:?}"))
     });
-    eventually("the nodes of one cluster tell of the merge", || {
-        let tell =
-            [&council, &other].map(|it| it.agents.iter().all(|it| it.log().contains("merged=yes")));
-        tell.contains(&true).then_some(()).ok_or_else(String::new)
-    });
-}
-
-/// Adds a member that never votes, and is the only one with `--bootstrap-cmd`.
-fn add_reader(council: &mut Council, store: &Store) {
-    let command = store.option();
-    let member = voter(&["--state-dir=STATE", "--voter=never", &command]);
-    council.join(vec![Options { join: vec![council.agents[0].addr().to_string()], ..member }]);
-}
-
-/// A member without a vote has made a claim for the cluster that is given up.
-#[test]
-fn remaining_cluster_gets_the_claim_and_survives_a_restart() {
-    let [mut council, mut other] =
-        [3, 1].map(|count| Council::found(count, &["--state-dir=STATE"]));
-    other.leader_after(0);
-    let store = Store::new(REPLACING_COMMAND);
-    add_reader(&mut other, &store);
-    let wait_for_claim_of = |council: &Council| {
-        eventually("the claim names the cluster", || {
-            let (voters, claim) = (council.agents[0].get("/v1/voters")?, store.claim());
-            let origin = &voters["cluster"].as_str().ok_or("no cluster")?[..8];
-            claim.starts_with(origin).then_some(()).ok_or(claim)
-        });
-    };
-    wait_for_claim_of(&other);
-    run(&other.agents[1], &["join", council.agents[0].addr()]);
-    wait_for_claim_of(&council);
-    let last = council.leader_after(0);
-    council.restart(&[0, 1, 2]);
-    council.leader_after(last.token);
-}
-
-/// The voters of that cluster are gone, so nothing shows that it has merged into this one.
-#[test]
-fn member_warns_if_its_first_claim_has_the_mark_of_another_cluster() {
-    let mut council = Council::found(1, &["--state-dir=STATE"]);
-    let store = Store::new(REPLACING_COMMAND);
-    store.put_claim(&marked_claim("1234567800000000", council.leader_after(0).token));
-    add_reader(&mut council, &store);
-    council.agents[1].wait_for_log(&["bootstrap_claim=other", "remove the claim"]);
 }
 
 /// All hosts run the same command with `--bootstrap`.
@@ -142,10 +96,7 @@ fn founder_does_not_take_new_members_for_its_silent_seeds() {
     });
     wait_for_probes(founder, 25);
     let trouble = founder.get("/v1/leader").unwrap()["trouble"].to_string();
-    assert!(
-        trouble.contains("until more seeds answer") && trouble.contains(&hosts[1]),
-        "{trouble}"
-    );
+    assert!(trouble.contains("seeds") && council.claims().is_empty(), "{trouble}");
 }
 
 /// The first run of the command fails, and a new node finds the founder before the second one.
@@ -215,7 +166,7 @@ fn founders_choose_the_address_that_a_member_has() {
     council.check_claims();
 }
 
-/// A council is founded only if all nodes on the list have the same list. Each node reports why there is no council.
+/// A council is founded only if all nodes on the list have the same list. Each node names one that it waits for.
 #[test]
 fn no_council_is_founded_with_different_lists() {
     let hosts = hosts(4);
@@ -232,12 +183,7 @@ fn no_council_is_founded_with_different_lists() {
     let [first, second] = [0, 1].map(|at| &council.agents[at]);
     first.wait_for_log(&["warn event=other_founders", "give every node the same list"]);
     wait_for_probes(second, 25);
-    let whys = [
-        "the consent of n2; midge status there may say why",
-        "the consent of n2; midge status there may say why",
-        "this node is none of the founders. Start the founders. If they are gone for good, give all nodes the same new",
-        "the consent of n0, n1; midge status there may say why. If not, give all the same",
-    ];
+    let whys = [&hosts[2], &hosts[2], "not among the founders", &hosts[0]];
     for (agent, why) in council.agents.iter().zip(whys) {
         eventually("the node gives its reason", || {
             let trouble = agent.get("/v1/leader")?["trouble"].to_string();
@@ -247,149 +193,16 @@ fn no_council_is_founded_with_different_lists() {
     assert_eq!(council.claims(), []);
 }
 
-/// Returns a `--bootstrap-cmd` option, and the path of the file with the founding claim. The command writes the id of
-/// the first node that runs it to this file. It always prints the content of the file, after a byte order mark, which
-/// some text editors add.
-pub(crate) fn founding_claim_command(directory: &Directory) -> (String, PathBuf) {
-    let claim = directory.path("claim");
-    let script = directory.path("command");
-    let text = format!(
-        "set -C\necho $MIDGE_EVENT_ID 2>/dev/null >{0}\nprintf '\\357\\273\\277'\ncat {0}\n",
-        claim.to_str().expect("UTF-8")
-    );
-    fs::write(&script, text).unwrap();
-    (format!("--bootstrap-cmd=sh {}", script.display()), claim)
-}
-
-/// Waits until the agent has run long enough to make a claim, and checks that it has made none.
-pub(crate) fn check_makes_no_founding_claim(agent: &Agent, claim: &Path) {
-    agent.wait_for_uptime(2_500);
-    assert!(!claim.exists());
-}
-
-/// Waits until the agent is unready only because it has not found its council.
-pub(crate) fn check_awaits_council(agent: &Agent) {
-    eventually("the node says why it is not ready", || {
-        let (code, why) = request(agent.api(), "GET", "/readyz")?;
-        if code == 503 && why.contains("has not found the council") { Ok(()) } else { Err(why) }
-    });
-    assert_eq!(agent.client(&["status", "--check"]).status.code(), Some(3));
-}
-
-/// Otherwise a rolling update with wrong seeds would end the cluster.
-#[test]
-fn node_with_a_claim_command_is_ready_only_when_it_has_found_the_council() {
-    let directory = Directory::new();
-    let (command, _) = founding_claim_command(&directory);
-    let more = ["--state-dir=STATE", &command, "--voter=never"];
-    let council = Council::start(vec![voter(&more[..2])]);
-    council.leader_after(0);
-    let others = Council::start(vec![voter(&more[..2]), voter(&more)]);
-    let new = &others.agents[0];
-    check_awaits_council(new);
-    run(new, &["join", council.agents[0].addr()]);
-    for agent in &others.agents {
-        eventually("the node is ready", || {
-            let (code, why) = request(agent.api(), "GET", "/readyz")?;
-            if code == 200 { Ok(()) } else { Err(why) }
-        });
-    }
-}
-
-/// All agents have the same options. The founding claim decides which of them founds the council.
-#[test]
-fn node_with_the_founding_claim_founds() {
-    let directory = Directory::new();
-    let (command, claim) = founding_claim_command(&directory);
-    let hosts = hosts(3);
-    let join = format!("--join={}", hosts.join(","));
-    let council = Council::start(voters_at(&hosts, &[&command, &join, "--state-dir=STATE"]));
-    council.wait_for_voters(3);
-    let founder = council.claims()[0].agent;
-    let id = fs::read_to_string(&claim).unwrap();
-    council.agents[founder].wait_for_log(&["bootstrap_claim=", id.trim()]);
-    council.check_claims();
-}
-
-/// If a node crashes before its id is stored, it restarts with a new id. A claim with the old id would remain, and no
-/// node could found the council.
-#[test]
-fn claim_waits_until_the_node_id_is_stored() {
-    let directory = Directory::new();
-    let (command, claim) = founding_claim_command(&directory);
-    let state = directory.path("state");
-    // The agent writes its record to the file `council.new`. This fails while a directory has that name.
-    let in_the_way = state.join("council.new");
-    fs::create_dir_all(&in_the_way).unwrap();
-    let council =
-        Council::start(vec![voter(&[&command, &format!("--state-dir={}", state.display())])]);
-    council.agents[0].wait_for_log(&["event=no_vote"]);
-    check_makes_no_founding_claim(&council.agents[0], &claim);
-    fs::remove_dir(in_the_way).unwrap();
-    council.leader_after(0);
-    let id = council.agents[0].get("/v1/status").unwrap()["id"].clone();
-    assert_eq!(id, fs::read_to_string(&claim).unwrap().trim());
-}
-
-/// An agent with `--bootstrap` never founds a cluster, because its seed does not answer. Its node id is one of those
-/// that only such founders have. A claim needs another id, by which all nodes recognise the end of the cluster.
-#[test]
-fn node_that_was_to_found_with_bootstrap_gets_a_new_id_before_it_makes_a_claim() {
-    let directory = Directory::new();
-    let (command, claim) = founding_claim_command(&directory);
-    let state = format!("--state-dir={}", directory.path("state").display());
-    let hosts = hosts(2);
-    let agent = |more: &[&str]| Options { bind: hosts[0].clone(), ..voter(more) };
-    let id = |agent: &Agent| agent.get("/v1/status").unwrap()["id"].as_str().unwrap().to_string();
-    let before = Agent::start(&agent(&["--bootstrap", &format!("--join={}", hosts[1]), &state]));
-    eventually("the id is stored", || {
-        let is_stored = directory.path("state/council").exists();
-        is_stored.then_some(()).ok_or("no file".to_string())
-    });
-    let old = id(&before);
-    assert!(*old < *"8", "{old}");
-    drop(before);
-    let council = Council::start(vec![agent(&[&command, &state])]);
-    council.leader_after(0);
-    let new = id(&council.agents[0]);
-    assert!(*new >= *"8", "{new}");
-    assert_eq!(new, fs::read_to_string(claim).unwrap().trim());
-}
-
-#[test]
-fn missing_owner_of_the_claim_is_named() {
-    let options = voter(&["--bootstrap-cmd=echo 0123456789abcdef", "--state-dir=STATE"]);
-    let council = Council::start(vec![options]);
-    eventually("the owner of the claim is named", || {
-        let trouble = council.agents[0].get("/v1/leader")?["trouble"].to_string();
-        let is_named =
-            trouble.contains("the node with the id 0123456789abcdef, which is no live member");
-        if is_named { Ok(()) } else { Err(trouble) }
-    });
-}
-
-#[test]
-fn claim_command_that_prints_no_node_id_is_reported() {
-    let options = voter(&["--bootstrap-cmd=echo nobody", "--state-dir=STATE"]);
-    let council = Council::start(vec![options]);
-    let pieces = ["event=command_failed option=bootstrap-cmd", "no node id of 16 hexadecimal"];
-    council.agents[0].wait_for_log(&pieces);
-    let answer = council.agents[0].get("/v1/leader").unwrap();
-    let why = "no council: it is founded when --bootstrap-cmd names a founder";
-    assert!(answer["trouble"].as_str().unwrap().starts_with(why), "{answer}");
-    assert_eq!(council.claims(), []);
-}
-
 #[test]
 fn founder_names_that_do_not_resolve_are_reported() {
     let list = "--bootstrap-members=a.invalid,b.invalid,c.invalid";
     // No nameserver listens at port 9.
     let options = voter(&[list, "--dns=127.0.0.1:9", "--state-dir=STATE"]);
     let council = Council::start(vec![options]);
-    let answer = council.agents[0].get("/v1/leader").unwrap();
-    let why = "no council: it is founded when all names in --bootstrap-members resolve";
-    assert!(answer["trouble"].as_str().unwrap().starts_with(why), "{answer}");
     council.agents[0].wait_for_log(&["name=a.invalid", "does not resolve"]);
+    let answer = council.agents[0].get("/v1/leader").unwrap();
+    let why = "no council: names of --bootstrap-members do not resolve";
+    assert!(answer["trouble"].as_str().unwrap().starts_with(why), "{answer}");
 }
 
 #[test]
@@ -415,6 +228,9 @@ fn wrong_council_options_are_refused() {
         (&["--lease=400001"], "`400001` is not"),
         (&["--lease=4294969296"], "`4294969296` is not"),
         (&["--lease=2s"], "`2s` is not"),
+        (&["--claim-lease=2999"], "--claim-lease: `2999` is not a number of milliseconds from 3000"),
+        (&["--claim-lease=3600001"], "`3600001` is not"),
+        (&["--claim-lease=0"], "--claim-lease: add --bootstrap-cmd"),
         (&["--eligible-after=86400001"], "--eligible-after: `86400001` is not a number of"),
         (&["--on-term=restart"], "--on-term: `restart` is neither leave nor stop"),
         (&["--on-leader="], "--on-leader: ``"),

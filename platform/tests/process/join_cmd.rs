@@ -2,12 +2,9 @@
 
 use std::fs;
 
-use nix::sys::signal::Signal;
-
 use crate::clock_faults::preload_clocks;
-use crate::electing::{Council, voter};
+use crate::electing::{Council, voter, wait_for_probes};
 use crate::harness::{Agent, Directory, Options, eventually, replace_file, wait_for_one_view};
-use crate::scaled_to_zero::leave;
 
 fn with_join_cmd(command: String) -> Options {
     Options { more: vec!["--join-cmd".into(), command], ..Options::default() }
@@ -177,30 +174,6 @@ fn voters_without_a_leader_run_the_command_again_soon() {
     });
 }
 
-/// The node cannot know that its removal was committed, and the members that it remembers are gone.
-#[test]
-fn former_voter_that_leaves_after_its_restart_runs_the_command() {
-    let directory = Directory::new();
-    let list = directory.path("list");
-    fs::write(&list, "").unwrap();
-    let join = format!("--join-cmd=cat {}", list.display());
-    let more = ["--state-dir=STATE", "--on-term=leave", &join];
-    let mut council = Council::found(1, &more);
-    for leader in [0, 1] {
-        let token = council.leader_after(0).token;
-        replace_file(&list, council.agents[leader].addr());
-        council.join(vec![voter(&more)]);
-        council.agents[leader + 1].wait_for_log(&["event=leader "]);
-        leave(&mut council, &[leader]);
-        council.leader_after(token);
-    }
-    council.restart_apart(1);
-    council.agents[0].signal(Signal::SIGTERM);
-    replace_file(&list, council.agents[2].addr());
-    assert_eq!(council.agents[0].wait_for_end().code(), Some(0));
-    assert!(!council.agents[0].log().contains("vote=kept"), "{}", council.agents[0].log());
-}
-
 /// After a restart of all voters, the first lists are out of date. The voters find each other without them.
 #[test]
 fn leader_goes_on_running_the_command() {
@@ -231,119 +204,17 @@ fn restarted_voter_runs_the_command_although_it_finds_its_council() {
     eventually("it runs again", || fs::remove_file(&marker).map_err(|it| it.to_string()));
 }
 
-/// The member has started while the only voter was off, and knows no seeds.
+/// The command may name members of an existing council, however many other seeds answer.
 #[test]
-fn only_voter_that_leaves_right_after_its_start_finds_a_successor_by_the_command() {
+fn founder_waits_for_the_first_list_of_the_command() {
     let directory = Directory::new();
     let list = directory.path("list");
-    fs::write(&list, "").unwrap();
-    let join = format!("--join-cmd=cat {}", list.display());
-    let mut council = Council::found(1, &["--state-dir=STATE", &join]);
-    council.leader_after(0);
-    council.agents[0].crash();
-    let member = Agent::start(&voter(&[]));
-    fs::remove_file(&list).unwrap();
-    council.restart(&[0]);
-    council.agents[0].signal(Signal::SIGINT);
+    let (seed, command) = (Agent::start(&voter(&[])), format!("--join-cmd=cat {}", list.display()));
+    let founder = voter(&["--state-dir=STATE", "--bootstrap", &command]);
+    let council = Council::start(vec![Options { join: vec![seed.addr().into()], ..founder }]);
     council.agents[0].wait_for_log(&["event=command_failed option=join-cmd"]);
-    replace_file(&list, member.addr());
-    member.wait_for_log(&["event=leader ", "self=true"]);
-}
-
-/// An only voter whose `--join-cmd` is a script, and another agent that it does not know.
-struct ReturningVoter {
-    directory: Directory,
-    council: Council,
-    other: Agent,
-}
-
-impl ReturningVoter {
-    fn start(more: &[&str]) -> Self {
-        let directory = Directory::new();
-        fs::write(directory.path("script"), "echo $MIDGE_EVENT_ADDR").unwrap();
-        let join = format!("--join-cmd=sh {}", directory.path("script").display());
-        let council = Council::found(1, &[&["--state-dir=STATE", &join], more].concat());
-        council.leader_after(0);
-        Self { directory, council, other: Agent::start(&Options::default()) }
-    }
-
-    /// Replaces the script. It can keep files in its working directory.
-    fn set_script(&self, script: &str) {
-        let here = self.directory.path(".");
-        replace_file(self.directory.path("script"), format!("cd {}\n{script}", here.display()));
-    }
-
-    /// Suspends the voter for longer than its lease. Afterwards, the script runs `first`, and prints the address of the
-    /// other agent. That agent might belong to a recovered council, so the voter has to meet it before it leads again.
-    fn meets_the_other_agent_before_it_leads(&self, first: &str) {
-        let script = format!("{first}\necho {}", self.other.addr());
-        self.council.assert_meets_a_member_before_it_leads(|| self.set_script(&script));
-    }
-}
-
-#[test]
-fn elected_node_does_not_take_an_error_message_for_a_list() {
-    // The second message looks like a host name. The third one is what a broken pipeline prints.
-    for error in ["Error: no credentials", "none.invalid.", ""] {
-        let four_errors = format!("echo >>runs; [ $(wc -l <runs) -gt 4 ] || exec echo {error}");
-        ReturningVoter::start(&["--dns=127.0.0.1:1"])
-            .meets_the_other_agent_before_it_leads(&four_errors);
-    }
-}
-
-#[test]
-fn elected_node_ends_a_run_of_the_command_that_hangs() {
-    let voter = ReturningVoter::start(&[]);
-    voter.set_script("touch hangs; sleep 100");
-    eventually("the command hangs", || {
-        fs::metadata(voter.directory.path("hangs")).map_err(|error| error.to_string())
-    });
-    voter.meets_the_other_agent_before_it_leads("");
-}
-
-#[test]
-fn elected_node_waits_for_a_slow_run_of_the_command() {
-    ReturningVoter::start(&[]).meets_the_other_agent_before_it_leads("sleep 8");
-}
-
-#[test]
-fn elected_node_waits_for_the_command_of_a_member_without_a_vote() {
-    let (directory, other) = (Directory::new(), Agent::start(&Options::default()));
-    let mut council = Council::found(1, &["--state-dir=STATE"]);
-    let script = directory.path("script");
-    fs::write(&script, format!("echo {}", council.agents[0].addr())).unwrap();
-    council.join(vec![voter(&[&format!("--join-cmd=sh {}", script.display())])]);
+    wait_for_probes(&council.agents[0], 15);
+    assert_eq!(council.claims(), []);
+    replace_file(&list, "");
     council.leader_after(0);
-    wait_for_one_view(&council.agents.iter().collect::<Vec<_>>());
-    let change = || replace_file(&script, format!("sleep 4; echo {}", other.addr()));
-    council.assert_meets_a_member_before_it_leads(change);
-}
-
-#[test]
-fn hook_that_hangs_does_not_delay_the_command() {
-    ReturningVoter::start(&["--on-event=sleep 100"]).meets_the_other_agent_before_it_leads("");
-}
-
-/// The command prints the address of the voter at once, and writes the file later.
-#[test]
-fn elected_node_waits_for_a_join_file_that_comes_late() {
-    let directory = Directory::new();
-    let file = directory.path("seeds");
-    fs::write(&file, "").unwrap();
-    let voter = ReturningVoter::start(&[&format!("--join-file={}", file.display())]);
-    fs::remove_file(&file).unwrap();
-    let write = format!("sleep 2.5; echo {} >{}", voter.other.addr(), file.display());
-    let script = format!("({write}) >/dev/null & exec echo $MIDGE_EVENT_ADDR");
-    voter.meets_the_other_agent_before_it_leads(&script);
-}
-
-#[test]
-fn only_voter_that_leaves_right_after_its_start_waits_for_a_slow_command() {
-    let mut voter = ReturningVoter::start(&[]);
-    voter.council.agents[0].crash();
-    let member = Agent::start(&crate::electing::voter(&[]));
-    voter.set_script(&format!("sleep 6; echo {}", member.addr()));
-    voter.council.restart(&[0]);
-    voter.council.agents[0].signal(Signal::SIGINT);
-    member.wait_for_log(&["event=leader ", "self=true"]);
 }

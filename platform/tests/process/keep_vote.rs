@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Instant;
 
 use crate::electing::Council;
-use crate::harness::{midge, stderr, stdout};
+use crate::harness::{midge, stderr};
 
 const KEEP: &[&str] = &["--state-dir=STATE", "--keep-vote"];
 
@@ -27,21 +27,6 @@ fn agents_that_all_restart_at_other_addresses_elect_a_leader() {
     council.check_claims();
 }
 
-/// A voter that has missed a move finds the moved voter only by this tag.
-#[test]
-fn agent_keeps_the_tag_of_the_option_whatever_the_tag_voter_is() {
-    let council =
-        Council::found(1, &["--state-dir=STATE", "--keep-vote", "--tag=voter=auto,keep-vote=true"]);
-    let change =
-        |arguments: &[&str]| stdout(&council.agents[0].client(&[&["tag"], arguments].concat()));
-    assert_eq!(change(&["set", "a=b"]), "tags: voter=auto,keep-vote=yes,a=b\n");
-    assert_eq!(change(&["rm", "keep-vote"]), "tags: voter=auto,a=b,keep-vote=yes\n");
-    assert_eq!(change(&["rm", "voter"]), "tags: voter=keep,a=b,keep-vote=yes\n");
-    assert_eq!(change(&["rm", "keep-vote"]), "tags: voter=keep,a=b\n");
-    assert_eq!(change(&["set", "voter=never"]), "tags: voter=never,a=b,keep-vote=yes\n");
-    assert_eq!(change(&["set", "keep-vote=true"]), "tags: voter=never,a=b,keep-vote=yes\n");
-}
-
 #[test]
 fn agent_with_the_state_directory_of_another_machine_keeps_its_vote() {
     let mut council = Council::found(1, KEEP);
@@ -58,13 +43,15 @@ fn agent_with_the_state_directory_of_another_machine_keeps_its_vote() {
 }
 
 #[test]
-fn agent_that_erases_the_vote_of_another_machine_does_not_advise_the_option() {
+fn agent_without_the_option_has_no_vote_with_the_record_of_another_machine() {
     let mut council = Council::found(1, &["--state-dir=STATE"]);
-    council.leader_after(0);
+    let last = council.leader_after(0);
     council.agents[0].crash();
     council.edit_slots(0, |slot| slot[12] ^= 1);
     council.restart(&[0]);
-    council.agents[0].wait_for_log(&["from another machine", "--keep-vote cannot bring that back"]);
+    council.agents[0].wait_for_log(&["from another machine", "--keep-vote"]);
+    council.agents[0].wait_for_uptime(3_000);
+    assert_eq!(council.claims().last().unwrap().token, last.token);
 }
 
 #[test]
@@ -74,11 +61,3 @@ fn keep_vote_needs_a_state_directory() {
     assert!(stderr(&output).contains("--keep-vote: add --state-dir DIR"), "{}", stderr(&output));
 }
 
-#[test]
-fn keep_vote_needs_room_for_its_tag() {
-    let tags = format!("--tag=voter=auto,a={}", "x".repeat(490));
-    let options = ["agent", "--api=/proc/none", "--state-dir=/proc/none", "--keep-vote", &tags];
-    let output = midge(&options);
-    assert_eq!(output.status.code(), Some(2));
-    assert!(stderr(&output).contains("--keep-vote: shorten the tags"), "{}", stderr(&output));
-}

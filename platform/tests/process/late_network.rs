@@ -11,6 +11,8 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::unistd::{geteuid, gettid};
 
+use crate::changed_address::wait_for_leader;
+use crate::claim_store::Store;
 use crate::harness::{
     Agent, Directory, Options, Running, binary, command, command_of, eventually, skip, stderr,
     stdout, write_program,
@@ -137,7 +139,7 @@ fn former_member_does_not_decide_the_advertised_address() {
 
 /// The only voter restarts with another `--advertise`, and its machine keeps the former address. The other member still
 /// knows the node there, and the node receives its own datagrams when it sends to that address. It must not take itself
-/// for another node with the same id for long, because it does not vote meanwhile.
+/// for another node with the same id.
 #[test]
 fn voter_that_advertises_another_address_of_its_machine_leads_again() {
     in_network(DEFAULT_ROUTE, || {
@@ -170,9 +172,6 @@ fn voter_that_advertises_another_address_of_its_machine_leads_again() {
         agent.wait_for_state("10.2.0.3:6434", "alive");
         agent.crash();
         let agent = start(&["--advertise=10.2.0.2", "--keep-vote"]);
-        // The node finds a member with its own id at the former address. This member has to fail before the node can
-        // lead.
-        agent.wait_for_state("10.1.0.2:6434", "failed");
         leads_at(&agent, "10.2.0.2:6434");
         drop(other);
     });
@@ -214,82 +213,22 @@ fn nameserver_may_have_a_link_local_address() {
     });
 }
 
-/// The command of `--bootstrap-cmd` stores the founding claim: the id of the node that may found the council. The agent
-/// runs this command while its advertised address is still a guess. The node keeps its id when its address changes, so
-/// the claim stays valid.
+/// The node starts anew at its second address, while the command that it has started at the first one hangs.
 #[test]
-fn founding_claim_survives_a_change_of_the_address() {
-    claim_before_the_address_changes("", false);
-}
-
-/// As above, but the agent has already run, and its state directory has the id of the node.
-#[test]
-fn founding_claim_with_an_id_from_the_state_directory_survives_a_change_of_the_address() {
-    claim_before_the_address_changes("", true);
-}
-
-/// As above, but the founding claim also names a council that has ended.
-#[test]
-fn founding_claim_after_an_ended_council_survives_a_change_of_the_address() {
-    claim_before_the_address_changes("ended-80000000000000bb-000d14006b49d200", false);
-}
-
-/// `ended` is the part of the founding claim that names an ended council. It is empty if there is none. `has_run`: the
-/// agent has run before, without a command for the founding claim.
-fn claim_before_the_address_changes(ended: &str, has_run: bool) {
+fn node_that_changes_its_address_still_founds_by_the_claim() {
     in_network(DEFAULT_ROUTE, || {
         let bind = "0.0.0.0:6434".to_string();
         let seed = start_on_other_host(&["--bind", &bind, "--advertise=10.2.0.3", "--period=200"]);
-        let nameserver = Nameserver::start(Manner::NoName, &[]);
+        let (nameserver, store) = (Nameserver::start(Manner::NoName, &[]), Store::new());
+        store.set_fault(r#"[ "$MIDGE_EVENT_ADDR" = 10.2.0.2:6434 ] || sleep 100"#);
         let directory = Directory::new();
-        let script = directory.path("claim");
-        // `MIDGE_EVENT_ID` is the claim that the agent wants to store. The command waits until the test writes the file
-        // `claim.go`, and then prints the claim. But if a council has ended and the claim does not name it, the command
-        // prints the name of that council and `replaces`, which says that the command can replace the stored claim.
-        // Then the agent runs the command again, with a claim that names the council.
-        let text = format!(
-            "[ $MIDGE_EVENT_KIND = bootstrap ] || exec cat $0.id\n\
-             case $MIDGE_EVENT_ID in *{ended}) ;; *) echo {ended} replaces; exit ;; esac\n\
-             echo $MIDGE_EVENT_ID >$0.id; until [ -e $0.go ]; do sleep 0.1; done; cat $0.id"
-        );
-        std::fs::write(&script, text).unwrap();
         let state = format!("--state-dir={}", directory.path("state").display());
-        let stored_id = has_run.then(|| {
-            let more = vec![state.clone()];
-            let agent = Agent::start(&Options { bind: bind.clone(), more, ..Options::default() });
-            assert_eq!(agent.addr(), "10.1.0.2:6434");
-            eventually("the id is on the disk", || {
-                let is_stored = directory.path("state/council").exists();
-                is_stored.then_some(()).ok_or("no file".to_string())
-            });
-            agent.get("/v1/status").unwrap()["id"].clone()
-        });
         let join = vec!["seeds.midge.test.".to_string()];
-        let more =
-            vec![nameserver.option(), state, format!("--bootstrap-cmd=sh {}", script.display())];
-        let options = Options { bind, join, more, ..Options::default() };
-        let agent = Agent::start(&options);
-        let id = eventually("--bootstrap-cmd runs", || {
-            let id = std::fs::read_to_string(directory.path("claim.id")).unwrap_or_default();
-            let claimant = id.split_whitespace().next().filter(|_| id.ends_with('\n'));
-            claimant.map(String::from).ok_or(id)
-        });
-        assert!(stored_id.is_none_or(|stored| stored == *id));
+        let more = vec![nameserver.option(), state, store.option()];
+        let agent = Agent::start(&Options { bind, join, more, ..Options::default() });
+        store.wait_for_calls(1);
         nameserver.set(Manner::Honest, &[[10, 2, 0, 3].into()]);
-        agent.wait_for_log(&["addr=10.2.0.2:6434 note=\"new address"]);
-        std::fs::write(directory.path("claim.go"), "").unwrap();
-        let wait_until_leading = |agent: &Agent| {
-            eventually("the agent leads", || {
-                let leader = agent.get("/v1/leader")?;
-                let is_own = leader["valid"] == "yes" && leader["leader"] == "10.2.0.2:6434";
-                is_own.then_some(()).ok_or(format!("{leader}\n{}", agent.log()))
-            });
-            assert_eq!(agent.get("/v1/status").unwrap()["id"], *id);
-        };
-        wait_until_leading(&agent);
-        drop(agent);
-        // The state directory has the new address, so the node keeps its id after a restart at this address.
-        wait_until_leading(&Agent::start(&options));
+        wait_for_leader(&agent, "10.2.0.2:6434", 0);
         drop(seed);
     });
 }

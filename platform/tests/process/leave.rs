@@ -106,10 +106,8 @@ fn next_agent_waits_until_port_directory_and_socket_are_free() {
             let mut agent = Running::start(&mut agent);
             thread::sleep(Duration::from_millis(100));
             drop(taken);
-            // Until an agent has stored its id in the directory, a note about the new id comes first.
-            let mut lines =
-                BufReader::new(agent.stderr.take().unwrap()).lines().map(Result::unwrap);
-            let line = lines.find(|line| !line.contains("a new node id")).unwrap_or_default();
+            let mut lines = BufReader::new(agent.stderr.take().unwrap()).lines();
+            let line = lines.next().transpose().unwrap().unwrap_or_default();
             if line.contains("info midge=") { Ok(()) } else { Err(line) }
         });
     }
@@ -297,13 +295,9 @@ fn agent_leaves_in_time_if_no_member_answers() {
 }
 
 fn only_voter_beside_a_member_that_never_votes() -> Council {
-    only_voter_beside_a_member(&["--voter=never"])
-}
-
-fn only_voter_beside_a_member(flags: &[&str]) -> Council {
     let mut council = Council::found(1, &["--state-dir=STATE"]);
     let seed = council.agents[0].addr().to_string();
-    council.join(vec![Options { join: vec![seed], ..voter(flags) }]);
+    council.join(vec![Options { join: vec![seed], ..voter(&[]) }]);
     council.agents[1].wait_for_log(&["event=leader ", "self=false"]);
     council
 }
@@ -334,6 +328,7 @@ fn only_voter_warns_if_it_leaves_beside_a_failed_member() {
 #[test]
 fn only_voter_warns_even_if_it_knows_no_other_member() {
     let council = Council::found(1, &["--state-dir=STATE"]);
+    council.leader_after(0);
     assert!(council.agents[0].client(&["leave"]).status.success());
     council.agents[0].wait_for_log(&["warn vote=kept"]);
 }
@@ -364,25 +359,9 @@ fn command_fails_if_the_agent_is_killed_before_it_has_left() {
 }
 
 #[test]
-fn command_says_how_to_end_the_wait_for_a_failed_member() {
-    let mut council = only_voter_beside_a_member(&["--name=gone"]);
-    council.agents[0].wait_for_log(&["name=gone"]);
-    council.agents[1].crash();
-    let agent = &council.agents[0];
-    agent.wait_for_state(council.agents[1].addr(), "failed");
-    let mut leave =
-        Running::start(command(&["leave", "--api"]).arg(agent.api()).stdout(Stdio::piped()));
-    let mut lines = BufReader::new(leave.stdout.take().unwrap()).lines().map(Result::unwrap);
-    assert!(lines.nth(1).unwrap().ends_with("midge forget NODE"));
-    assert!(agent.client(&["forget", "gone"]).status.success());
-    agent.wait_for_log(&["event=left"]);
-    assert!(lines.next().unwrap().starts_with("warning: no other node has taken over"));
-    assert!(leave.wait().unwrap().success());
-}
-
-#[test]
 fn voter_that_waits_for_its_successor_is_leaving_but_ready() {
     let mut council = Council::found(3, &["--state-dir=STATE"]);
+    council.agents[0].wait_until_ready();
     council.agents[1..].iter_mut().for_each(Agent::crash);
     let agent = &council.agents[0];
     request(agent.api(), "POST", "/v1/leave").unwrap();

@@ -47,33 +47,28 @@ fn machines(count: u32) -> impl Iterator<Item = IpAddr> {
     (0..count).map(|at| Ipv4Addr::from_bits(0x7f09_0001 + at).into())
 }
 
-/// Founds a council of one voter with these options: see [`Council::assert_meets_a_member_before_it_leads`].
-fn assert_meets_a_member_before_it_leads(options: &[&str], change_seeds: impl FnOnce()) {
-    let council = Council::found(1, &[&["--state-dir=STATE"], options].concat());
-    council.leader_after(0);
-    council.assert_meets_a_member_before_it_leads(change_seeds);
+/// Starts a node that has to find the `other` agent in a list that these options name.
+fn assert_finds(other: &Agent, options: &[&str]) {
+    wait_for_one_view(&[other, &Agent::start(&voter(options))]);
 }
 
 #[test]
-fn elected_node_asks_each_address_of_a_file_before_it_leads() {
+fn lone_node_asks_each_address_of_a_file() {
     let (list, other) = (List::empty(), Agent::start(&Options::default()));
-    let hide = || list.hide(other.addr(), |ip| ip.to_string());
-    assert_meets_a_member_before_it_leads(&[&list.option()], hide);
+    list.hide(other.addr(), |ip| ip.to_string());
+    assert_finds(&other, &[&list.option()]);
 }
 
 #[test]
-fn elected_node_asks_each_address_of_a_command_before_it_leads() {
+fn lone_node_asks_each_address_of_a_command() {
     let (list, other) = (List::empty(), Agent::start(&Options::default()));
-    let hide = || list.hide(other.addr(), |ip| ip.to_string());
-    assert_meets_a_member_before_it_leads(
-        &[&format!("--join-cmd=cat {}", list.path().display())],
-        hide,
-    );
+    list.hide(other.addr(), |ip| ip.to_string());
+    assert_finds(&other, &[&format!("--join-cmd=cat {}", list.path().display())]);
 }
 
 /// Every tenth name gets no answer.
 #[test]
-fn elected_node_asks_each_name_before_it_leads() {
+fn lone_node_asks_each_name() {
     let (list, other) = (List::empty(), Agent::start(&Options::default()));
     let nameserver = Nameserver::start(Manner::SilentAboutSome, &[Ipv4Addr::LOCALHOST.into()]);
     let name = format!("other.test.:{}", other.port());
@@ -81,18 +76,18 @@ fn elected_node_asks_each_name_before_it_leads() {
         let label = ip.to_string().replace('.', "-");
         format!("{}{label}.test.", if label.ends_with('0') { "silent" } else { "" })
     };
-    let hide = || list.hide(&name, host);
-    assert_meets_a_member_before_it_leads(&[&list.option(), &nameserver.option()], hide);
+    list.hide(&name, host);
+    assert_finds(&other, &[&list.option(), &nameserver.option()]);
 }
 
 #[test]
-fn elected_node_asks_each_address_of_a_name_before_it_leads() {
+fn lone_node_asks_each_address_of_a_name() {
     let (list, other) = (List::empty(), Agent::start(&Options::default()));
     let mut addresses: Vec<_> = machines(600).collect();
     addresses.insert(300, Ipv4Addr::LOCALHOST.into());
     let nameserver = Nameserver::start(Manner::Honest, &addresses);
-    let hide = || list.write(&format!("fleet.test.:{}", other.port()));
-    assert_meets_a_member_before_it_leads(&[&list.option(), &nameserver.option()], hide);
+    list.write(&format!("fleet.test.:{}", other.port()));
+    assert_finds(&other, &[&list.option(), &nameserver.option()]);
 }
 
 #[test]

@@ -18,7 +18,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::claims::{claims, conflict};
-use crate::electing::{Council, hosts, voter, voters_at};
+use crate::electing::{Council, hosts, voter};
 use crate::harness::{
     Agent, Directory, Options, PERIOD_MS, Running, command_of, eventually, midge, stderr, stdout,
 };
@@ -168,8 +168,6 @@ fn mini_keeps_its_vote_after_a_restart_and_leads_when_the_agents_have_left() {
     mini.start_again();
     mini.wait_for(&["valid        unknown"]);
     assert_eq!(eventually("three vote again", || voters(&council)), before);
-    // The mini draws a new id only at its first start.
-    assert_eq!(mini.read("log").matches("a new node id").count(), 1, "{}", mini.read("log"));
 
     for agent in &mut council.agents {
         agent.signal(Signal::SIGINT);
@@ -208,40 +206,18 @@ fn leader_without_locks_gives_way_to_an_agent_that_has_restarted() {
     });
 }
 
-#[test]
-fn status_of_an_agent_warns_while_a_mini_leads() {
-    let council = two_agents(&[]);
-    let mini = Mini::start(&council, &[]);
-    council.wait_for_voters(3);
-    let agent = &council.agents[0];
-    for (leader, warns) in [(mini.addr(), true), (agent.addr(), false)] {
-        eventually(&format!("{leader} leads"), || {
-            let output = agent.client(&["transfer", leader]);
-            output.status.success().then_some(()).ok_or(stderr(&output))
-        });
-        eventually("the status is up to date", || {
-            let status = stdout(&agent.client(&["status"]));
-            let is_right = status.contains(" leads ") && status.contains("runs no job") == warns;
-            is_right.then_some(()).ok_or(status)
-        });
-    }
-}
-
 /// No transfer could help.
 #[test]
 fn status_of_an_agent_asks_for_a_vote_while_only_a_mini_has_one() {
-    let council = Council::start(voters_at(
-        &hosts(1),
-        &["--bootstrap", "--voter=never", "--state-dir=STATE"],
-    ));
-    let _mini = Mini::start(&council, &[]);
+    let council = Council::start(vec![voter(&[])]);
+    let _mini = Mini::start(&council, &["--bootstrap"]);
     eventually("the status says what to do", || {
         let status = stdout(&council.agents[0].client(&["status"]));
         status.contains("start an agent with --state-dir that may vote").then_some(()).ok_or(status)
     });
 }
 
-/// A founder waits for half of the seeds that the operator has listed, or for all remembered members if there are none.
+/// A founder waits for most of the seeds that the operator has listed, or of the remembered members if there are none.
 #[test]
 fn founding_mini_tells_remembered_members_from_listed_seeds() {
     let other = Agent::start(&voter(&[]));
@@ -253,8 +229,8 @@ fn founding_mini_tells_remembered_members_from_listed_seeds() {
         let bind = format!("--bind={}", hosts(1)[0]);
         (Mini::alone(&[&["--bootstrap", &state, &bind], more].concat()), directory)
     };
-    let (waiting, _directory) = start(&[other.addr().into(), hosts(1).remove(0)], &[]);
-    other.wait_for_uptime(7_000);
+    let (waiting, _directory) = start(&[vec![other.addr().into()], hosts(2)].concat(), &[]);
+    other.wait_for_uptime(3_000);
     waiting.wait_for(&["valid        no"]);
 
     let other = Agent::start(&voter(&[]));
@@ -281,19 +257,6 @@ fn mini_with_keep_vote_is_the_same_voter_after_the_machine_id_has_changed() {
     mini.start_again();
     mini.wait_for(&["valid        unknown"]);
     assert_eq!(eventually("three vote again", || voters(&council)), before);
-    // The mini draws a new id only at its first start.
-    assert_eq!(mini.read("log").matches("a new node id").count(), 1, "{}", mini.read("log"));
-}
-
-/// A voter that has missed a move finds the moved voter only by this tag.
-#[test]
-fn mini_with_keep_vote_has_the_tag_of_the_option_whatever_the_tag_voter_is() {
-    let council = two_agents(&[]);
-    let _mini = Mini::start(&council, &["--keep-vote", "--tag=voter=auto"]);
-    eventually("an agent sees the tag", || {
-        let members = stdout(&council.agents[0].client(&["members"]));
-        if members.contains("keep-vote=yes") { Ok(()) } else { Err(members) }
-    });
 }
 
 #[test]

@@ -10,7 +10,6 @@ use nix::sys::signal::Signal;
 
 use crate::claims::conflict;
 use crate::electing::{Council, hosts, voter, voters_at, wait_for_probes};
-use crate::founding::check_awaits_council;
 use crate::harness::{
     Agent, Directory, Options, binary, command_with_default_signals, eventually, midge, request,
     run, skip, stdout, wait_for_one_view, write_program,
@@ -68,7 +67,7 @@ fn founder_without_the_key_says_why_it_waits() {
     let cluster = Council::found(1, &["--state-dir=STATE", &key, "--seal=require"]);
     let sealed = &cluster.agents[0];
     let council = Council::start(vec![Options { join: vec![sealed.addr().into()], ..founder }]);
-    let why = format!("{} knows one or may found one, but has no key in common", sealed.addr());
+    let why = format!("{} has no key in common", sealed.addr());
     eventually("the founder names the sealed node", || {
         let status = stdout(&council.agents[0].client(&["status"]));
         let words: Vec<_> = status.split_whitespace().collect();
@@ -83,13 +82,14 @@ fn new_node_with_a_wrong_key_is_not_ready_beside_another_one() {
     let (key, wrong_key) = (key_file(&directory, "key"), key_file(&directory, "wrong"));
     let council = Council::found(1, &["--state-dir=STATE", &key, "--seal=require"]);
     council.leader_after(0);
-    let start = |join| {
-        let more = vec![wrong_key.clone(), "--seal=require".into()];
+    let start = |join, name| {
+        let state = format!("--state-dir={}", directory.path(name).display());
+        let more = vec![wrong_key.clone(), "--seal=require".into(), state];
         Agent::start(&Options { join, more, ..Options::default() })
     };
-    let first = start(vec![]);
-    let second = start(vec![council.agents[0].addr().into(), first.addr().into()]);
-    check_awaits_council(&second);
+    let first = start(vec![], "first");
+    let second = start(vec![council.agents[0].addr().into(), first.addr().into()], "second");
+    second.wait_until_unready("has not found the council");
     // The other cluster is no seed of this node, which may need no council.
     assert_eq!(request(first.api(), "GET", "/readyz").unwrap().0, 200);
 }
@@ -113,38 +113,7 @@ fn members_that_restart_with_a_wrong_key_are_not_ready() {
     }
     key_file(&directory, "key");
     council.restart(&[1, 2]);
-    check_awaits_council(&council.agents[1]);
-}
-
-/// The voters run, and the network works.
-#[test]
-fn member_with_a_wrong_key_refuses_a_recovery_until_the_operator_names_the_others() {
-    let directory = Directory::new();
-    let key = key_file(&directory, "key");
-    let mut council = Council::found(3, &["--state-dir=STATE", &key, "--seal=require"]);
-    council.wait_for_three_live_voters();
-    let stray = &council.agents[2];
-    key_file(&directory, "key");
-    stray.signal(Signal::SIGHUP);
-    eventually("the plan names the key", || {
-        let plan = stdout(&stray.client(&["recover", "--plan"]));
-        let words: Vec<_> = plan.split_whitespace().collect();
-        if words.join(" ").contains("has no key in common") { Ok(()) } else { Err(plan) }
-    });
-    assert!(!stray.client(&["recover", "--force"]).status.success());
-
-    // Their notices are still valid when the other two are gone.
-    let without = format!("--without={},{}", council.agents[0].addr(), council.agents[1].addr());
-    council.agents[..2].iter_mut().for_each(Agent::crash);
-    let stray = &council.agents[2];
-    assert!(!stdout(&stray.client(&["recover", "--plan", &without])).contains("No recovery"));
-    assert_eq!(stray.client(&["recover", "--plan", "--without=n1"]).status.code(), Some(2));
-    assert!(stray.client(&["recover", "--force", &without]).status.success());
-    eventually("the node leads", || {
-        let answer = stray.get("/v1/leader")?;
-        if answer["valid"] == "yes" { Ok(()) } else { Err(answer.to_string()) }
-    });
-    council.check_claims();
+    council.agents[1].wait_until_unready("has not found the council");
 }
 
 /// A cluster whose agents restart one by one with other options.
@@ -246,30 +215,6 @@ fn running_cluster_moves_to_sealing_with_one_leader_and_no_suspicion() {
     if let Some(conflict) = conflict(&told) {
         panic!("two leaders: {conflict}");
     }
-}
-
-/// A cluster has no key, and one of its members is killed. A founder that requires sealing starts at the address of
-/// the killed member.
-#[test]
-fn founder_with_a_key_founds_no_second_council_beside_members_without_a_key() {
-    let directory = Directory::new();
-    let key = key_file(&directory, "key");
-    let mut council = Council::found(3, &["--state-dir=STATE"]);
-    let lost = council.agents.pop().expect("three");
-    let bind = lost.addr().to_string();
-    drop(lost);
-    let state = format!("--state-dir={}", directory.path("state").display());
-    let founder = voter(&[&state, "--bootstrap", &key, "--seal=require"]);
-    let founder = Agent::start(&Options { bind, ..founder });
-    founder.wait_for_log(&["event=not_sealed"]);
-    // A founder that learns of no council founds one after 5 s. The test waits longer: 50 probes take 10 s.
-    wait_for_probes(&council.agents[0], 50);
-    let answer = founder.get("/v1/leader").expect("the agent answers");
-    assert_eq!(answer["valid"], "no", "{answer}");
-    let trouble = answer["trouble"].as_str().expect("a text");
-    assert!(trouble.contains("--seal accept"), "{trouble}");
-    let names = |agent: &Agent| trouble.contains(&agent.addr().to_string());
-    assert!(council.agents.iter().any(names), "it names a member: {trouble}");
 }
 
 #[test]

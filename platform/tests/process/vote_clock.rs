@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use midge::clockbound::{ClockStatus, Layout, Segment};
 
+use crate::claim_store::Store;
 use crate::electing::{Council, voter, wait_for_probes};
-use crate::founding::{check_makes_no_founding_claim, founding_claim_command};
 use crate::harness::{Agent, Directory, Options, eventually, request, run};
 use crate::writer::{Now, Writer, fresh};
 
@@ -107,26 +107,21 @@ fn restarted_voter_is_not_ready_without_the_required_clock() {
     });
 }
 
-/// A bound of 600 ms is small enough for the first lease that the node hears of, but not for the second one.
+/// A bound of 600 ms is small enough for one of the leases.
 #[test]
 fn new_node_is_ready_only_if_its_bound_is_small_enough_for_the_lease() {
     let clocks = Clocks::start();
     let segment = fresh(Layout::V2, Now::read(), HOUR_NS);
     clocks.writers[1].update(&Segment { bound_ns: 600_000_000, ..segment });
-    let mut council = Council::found(1, &["--state-dir=STATE", "--lease=4000"]);
-    council.leader_after(0);
-    let join = vec![council.agents[0].addr().to_string()];
-    council.join(vec![Options { join, ..voter(&["--require-clockbound", &clocks.option()]) }]);
-    let agent = &council.agents[1];
-    agent.wait_for_log(&["event=leader "]);
-    for (lease, awaits_clock) in [("lease_ms=4000", false), ("lease_ms=2000", true)] {
-        run(&council.agents[0], &["config", "set", "heartbeat_ms=500", lease]);
-        eventually("the node knows whether it could vote", || {
-            let (status, text) = (agent.get("/v1/status")?, run(agent, &["status"]));
-            let is_right = status["council"]["awaits_clock"] == awaits_clock
-                && text.contains("a lease of 2000 ms allows 500 ms") == awaits_clock;
-            if is_right { Ok(()) } else { Err(text) }
-        });
+    for (lease, awaits_clock) in [("--lease=4000", false), ("--lease=2000", true)] {
+        let founder = voter(&["--state-dir=STATE", "--bootstrap", lease]);
+        let new = voter(&["--state-dir=STATE", "--require-clockbound", &clocks.option()]);
+        let council = Council::found_by(founder, [new]);
+        council.wait_for_one_leader();
+        let agent = &council.agents[1];
+        let (status, text) = (agent.get("/v1/status").unwrap(), run(agent, &["status"]));
+        assert_eq!(status["council"]["awaits_clock"], awaits_clock, "{text}");
+        assert_eq!(text.contains("a lease of 2000 ms allows 500 ms"), awaits_clock, "{text}");
     }
 }
 
@@ -154,9 +149,8 @@ fn node_leads_without_a_bounded_clock_if_none_is_required() {
 fn node_without_the_required_clock_makes_no_founding_claim() {
     let clocks = Clocks::start();
     clocks.set(0, ClockStatus::Unknown, HOUR_NS);
-    let directory = Directory::new();
-    let (command, claim) = founding_claim_command(&directory);
-    let more = ["--state-dir=STATE", "--require-clockbound", &command, &clocks.option()];
+    let store = Store::new();
+    let more = ["--state-dir=STATE", "--require-clockbound", &store.option(), &clocks.option()];
     let mut council = Council::start(vec![voter(&more)]);
     let seed = council.agents[0].addr().to_string();
     eventually("the agent reports the missing clock", || {
@@ -164,7 +158,9 @@ fn node_without_the_required_clock_makes_no_founding_claim() {
         let names_clock = trouble.contains("needs a clock with a bound; see: midge clock");
         if names_clock { Ok(()) } else { Err(trouble) }
     });
-    check_makes_no_founding_claim(&council.agents[0], &claim);
+    store.wait_for_calls(1);
+    council.agents[0].wait_for_uptime(5_000);
+    assert_eq!(store.claim(), "");
     council.join(vec![Options { join: vec![seed], ..voter(&more) }]);
     assert_eq!(council.leader_after(0).agent, 1);
 }

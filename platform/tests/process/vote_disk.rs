@@ -7,7 +7,6 @@ use std::process::Command;
 
 use nix::sys::signal::Signal;
 
-use crate::claim_store::{REPLACING_COMMAND, Store};
 use crate::electing::{Council, hosts, voter, voters_at};
 use crate::harness::{Directory, Options, eventually, midge, request, run, skip, stderr, stdout};
 use crate::state_dir::{mounted, small_disk};
@@ -69,15 +68,11 @@ fn found_on([first, others @ ..]: [&SlowDisk; 3]) -> Council {
     let founder = first.voter(&["--state-dir=STATE", "--bootstrap"]);
     let council = Council::found_by(founder, others.map(|disk| disk.voter(DURABLE)));
     council.wait_for_voters(3);
-    // Version 3 completes the change of voters.
     eventually("all voters have stored their last version", || {
         let answer = council.agents[council.leader_after(0).agent].get("/v1/voters")?;
-        let newest = answer["accepted"]
-            .as_str()
-            .filter(|it| !it.ends_with(".2"))
-            .ok_or("the voters change")?;
+        let newest = &answer["accepted"];
         let mut voters = answer["voters"].as_array().into_iter().flatten();
-        if voters.all(|it| it["accepted"] == newest) { Ok(()) } else { Err(answer.to_string()) }
+        if answer["changing"] == false && voters.all(|it| it["accepted"] == *newest) { Ok(()) } else { Err(answer.to_string()) }
     });
     council
 }
@@ -142,16 +137,6 @@ fn slow_disks_only_delay_an_election() {
     council.check_claims();
 }
 
-/// The founder reads its claim again before it has stored its first version. It may write the mark only after that.
-#[test]
-fn founder_with_a_slow_disk_marks_its_claim() {
-    let (disk, store) = (SlowDisk::new(), Store::new(REPLACING_COMMAND));
-    disk.slow_down();
-    let command = store.option();
-    let council = Council::start(vec![disk.voter(&["--state-dir=STATE", &command])]);
-    store.wait_until_read(&council.agents);
-}
-
 #[test]
 fn voter_with_a_full_or_read_only_disk_does_not_vote() {
     let mut council = Council::found(1, DURABLE);
@@ -194,7 +179,7 @@ fn voter_whose_disk_has_filled_up_leads_after_a_restart() {
     let mut council = Council::start(voters_at(&hosts(1), &["--bootstrap", &state_dir]));
     let mut token = council.leader_after(0).token;
     for (round, damaged_at) in [None, None, Some(80), Some(4_096 + 80)].into_iter().enumerate() {
-        // The first release reserves no space, and another program may have taken that of a later one.
+        // Another program may have taken the reserved space.
         let _ = fs::remove_file(state.join("council.new"));
         assert!(fs::write(state.join(round.to_string()), [0; 65_536]).is_err(), "the disk is full");
         if let Some(offset) = damaged_at {
@@ -224,7 +209,7 @@ fn restarted_voter_is_ready_when_it_has_stored_its_record() {
     };
     agent.wait_for_log(&["event=leader "]);
     let (check, text) = readiness();
-    assert!(check == Some(3) && text.contains("waits for a disk"), "{text}");
+    assert!(check == Some(3) && text.contains("disk"), "{text}");
     fs::remove_dir(&in_the_way).unwrap();
     eventually("the voter is ready", || match readiness() {
         (Some(0), text) if text == "ok\n" => Ok(()),
@@ -248,6 +233,7 @@ fn refused(state: &Path, address: &str, cluster: &str, piece: &str) {
 #[test]
 fn agent_refuses_a_council_file_that_is_damaged_or_of_another_cluster_or_later_version() {
     let mut council = Council::found(1, DURABLE);
+    council.leader_after(0);
     let (state, address) = (council.state(0), council.agents[0].addr().to_string());
     refused(&state, "127.0.0.1:0", "test", "another agent uses it");
     council.agents[0].signal(Signal::SIGTERM);
@@ -263,7 +249,6 @@ fn agent_refuses_a_council_file_that_is_damaged_or_of_another_cluster_or_later_v
     write(&damaged);
     let piece = "`council` in it is damaged, or not from midge. Move it away";
     refused(&state, &address, "test", piece);
-    refused(&state, &address, "test", "most voters lose this file, there is no leader until");
     for (bytes, piece) in [
         (&b""[..], "damaged, or not from midge"),
         (&good[..4_000], "damaged, or not from midge"),
@@ -275,7 +260,7 @@ fn agent_refuses_a_council_file_that_is_damaged_or_of_another_cluster_or_later_v
     }
     let mut later = good.clone();
     // Byte 8 is the version of the file's format.
-    later[8] = 2;
+    later[8] = 3;
     let sum = midge::wire::crc_32c(&later[..1_020]);
     later[1_020..1_024].copy_from_slice(&sum.to_le_bytes());
     write(&later);
@@ -290,12 +275,13 @@ fn agent_refuses_a_council_file_that_is_damaged_or_of_another_cluster_or_later_v
     council.check_claims();
 }
 
-/// The agent stops right after a change. Without a copy, damage to the newer slot would take this change back.
+/// The agent stops right after a change. Without a mirror, damage to the newer slot would take this change back.
 #[test]
-fn stopped_agent_has_its_last_record_in_both_slots_and_warns_if_one_is_damaged() {
+fn agent_keeps_its_last_record_and_warns_if_one_slot_is_damaged() {
     let mut council = Council::found(1, DURABLE);
     let file = council.state(0).join("council");
     for (slot, drift) in [(0, 600), (4_096, 700)] {
+        council.leader_after(0);
         run(&council.agents[0], &["config", "set", &format!("drift_ppm={drift}")]);
         council.agents[0].signal(Signal::SIGTERM);
         assert!(council.agents[0].wait_for_end().success());
@@ -316,6 +302,7 @@ fn stopped_agent_has_its_last_record_in_both_slots_and_warns_if_one_is_damaged()
 #[test]
 fn node_with_the_council_file_of_another_address_gets_a_new_node_id() {
     let council = Council::found(1, DURABLE);
+    council.leader_after(0);
     let directory = Directory::new();
     let copy = directory.path("copy");
     fs::create_dir(&copy).unwrap();

@@ -184,9 +184,21 @@ impl Agent {
         })
     }
 
-    /// Waits until the agent has learned that its cluster has ended.
-    pub(crate) fn wait_until_cluster_is_forgotten(&self) {
-        self.wait_for_log(&["former_cluster=ended"]);
+    /// Waits until a rolling restart may go on.
+    pub(crate) fn wait_until_ready(&self) {
+        eventually("the agent is ready", || match request(&self.api, "GET", "/readyz")? {
+            (200, _) => Ok(()),
+            (_, why) => Err(why),
+        });
+    }
+
+    /// Waits until the agent is not ready, and names this cause.
+    pub(crate) fn wait_until_unready(&self, cause: &str) {
+        eventually("the agent says why it is not ready", || {
+            let (code, why) = request(&self.api, "GET", "/readyz")?;
+            if code == 503 && why.contains(cause) { Ok(()) } else { Err(why) }
+        });
+        assert_eq!(self.client(&["status", "--check"]).status.code(), Some(3));
     }
 
     /// Sends a GET request, and returns the JSON of the answer.
