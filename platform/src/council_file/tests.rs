@@ -1,7 +1,7 @@
+mod format_1;
 mod power;
 mod writes;
 
-use midge::council::{AnnouncedPromise, Exit, FormerCouncil, KnownConstants, Past, Releases};
 use std::fs;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -12,8 +12,7 @@ use std::thread::{self, JoinHandle};
 
 use midge::Address;
 use midge::council::{
-    Configuration, Constants, NOBODY, Release, RemainingPromise, State, Term, Version, Voter,
-    Voters,
+    Configuration, Constants, CouncilId, NOBODY, State, Term, Version, Voter, Voters,
 };
 use midge::limits::VOTERS;
 use midge::wire::crc_32c;
@@ -22,8 +21,8 @@ use nix::libc;
 use nix::sys::stat::Mode;
 use nix::unistd::{geteuid, mkfifo, setfsuid};
 
-use super::disk::{OFFSETS, read_slots};
-use super::slot::{SLOT_BYTES, Slot, check_owner, complete, encode, newest};
+use super::disk::{MIRROR, OFFSETS, read_slots};
+use super::slot::{SLOT_BYTES, Slot, check_owner, encode as slot, is_of_cluster, newest};
 use super::*;
 use crate::files::lock;
 use crate::helper::fork;
@@ -41,12 +40,17 @@ fn term(number: u64) -> Term {
 fn record(number: u64) -> Record {
     let voters = (1..=3).map(|id| Voter { id, address: Address::v4([10, 0, 0, id as u8], 6434) });
     let state = State {
-        id: Version { term: term(number / 2), seq: number },
+        version: Version { term: term(number / 2), seq: number },
         configuration: Configuration::of(voters.collect()),
         constants: Constants::DEFAULT,
-        release: None,
     };
-    Record { cluster: 77, node: 1, term: term(number), voted_for: number % 4, state }
+    Record {
+        council: CouncilId { recoveries: 0, id: 77 },
+        node: 1,
+        term: term(number),
+        voted_for: number % 4,
+        state,
+    }
 }
 
 fn largest() -> Record {
@@ -57,29 +61,24 @@ fn largest() -> Record {
         (from..from + VOTERS as u64).map(voter).collect()
     };
     let state = State {
-        id: Version { term: greatest, seq: u64::MAX },
-        configuration: Configuration::from_parts(set(32), set(64)).unwrap(),
+        version: Version { term: term(1 << 52), seq: 1 << 38 },
+        configuration: Configuration { old: set(32), new: set(64) },
         constants: Constants {
             promise_ms: 600_000,
             lease_ms: 600_000,
             drift_ppm: 100_000,
             heartbeat_ms: 150_000,
             voters: 7,
+            claim_lease_ms: Some(3_600_000),
         },
-        release: Some(Release {
-            term: greatest,
-            holder: u64::MAX,
-            told: RemainingPromise { true_ns: i64::MAX, hold: Duration::from_secs(3_600) },
-        }),
     };
-    Record { cluster: u64::MAX, node: u64::MAX, term: greatest, voted_for: u64::MAX, state }
-}
-
-fn slot(owner: &Owner, sequence: u64, record: &Record) -> Slot {
-    let mut slot = [0xaa; SLOT_BYTES];
-    assert!(encode(&mut slot, owner, record), "the record fits into the slot");
-    complete(&mut slot, sequence, None);
-    slot
+    Record {
+        council: CouncilId { recoveries: u32::MAX, id: u64::MAX },
+        node: u64::MAX,
+        term: greatest,
+        voted_for: u64::MAX,
+        state,
+    }
 }
 
 /// The two slots of a file. The second one has the newer record.
@@ -97,13 +96,7 @@ fn with_checksum(mut slot: Slot) -> Slot {
 /// The sequence number and the record that an agent reads from these slots at its start.
 fn load([first, second]: &[Slot; 2]) -> Result<(u64, Record), Refusal> {
     let (slot, sequence) = newest([first, second])?;
-    Ok((sequence, own_record(slot)?))
-}
-
-/// The record in a valid slot, which has to belong to [`OWNER`].
-fn own_record(slot: &Slot) -> Result<Record, Refusal> {
-    assert_eq!(check_owner(slot, &OWNER), Ok(None));
-    slot::record(slot).ok_or(Refusal::Damaged)
+    Ok((sequence, slot::record(slot).ok_or(Refusal::Damaged)?))
 }
 
 fn load_record(slots: &[Slot; 2]) -> Result<Record, Refusal> {
@@ -143,8 +136,10 @@ impl Folder {
         fs::write(self.file(), bytes).unwrap();
     }
 
-    fn read(&self) -> Result<(Option<Record>, Option<NewId>), Refusal> {
-        CouncilFile::new(OWNER).read(self.fd.as_fd())
+    fn read(&self) -> Result<Option<Record>, Refusal> {
+        let mut file = CouncilFile::new(OWNER, fork);
+        file.read(self.fd.as_fd())?;
+        Ok(file.begin(OWNER.address).map(|(record, _)| record))
     }
 }
 
@@ -159,64 +154,9 @@ fn largest_record_and_empty_record_fit_into_a_slot() {
     let record = largest();
     let slot = slot(&OWNER, u64::MAX, &record);
     assert_eq!(load_record(&[slot, slot]), Ok(record));
-    let empty = Record {
-        cluster: 0,
-        node: 5,
-        term: Term::ZERO,
-        voted_for: NOBODY,
-        state: State { constants: Constants::DEFAULT, ..State::EMPTY },
-    };
+    let empty = Record { node: 5, ..Record::EMPTY };
     let slot = self::slot(&OWNER, 1, &empty);
     assert_eq!(load_record(&[slot, slot]), Ok(empty));
-}
-
-#[test]
-fn claim_notes_fit_beside_the_largest_record_and_are_empty_in_a_file_without_them() {
-    let mut slot = slot(&OWNER, 1, &largest());
-    // The first release has written such a file, and may have known of leases that it counted on a slewed clock.
-    let past = Past { releases: Releases::First, ..Past::NONE };
-    assert_eq!(ClaimNotes::decode(&slot), ClaimNotes { past, ..ClaimNotes::NONE });
-    let predecessor = Some(midge::council::EndedCouncil { cluster: u64::MAX, term: term(7) });
-    let notes = ClaimNotes {
-        first_term: largest().term,
-        predecessor,
-        past: Past {
-            successor: Some((u64::MAX - 9, term(78))),
-            promise: AnnouncedPromise {
-                id: Version { term: term(77), seq: 5 },
-                promise_ms: 90_000,
-            },
-            releases: Releases::Later,
-            councils: [Exit::Named, Exit::ChangedOver, Exit::Inferred, Exit::Named].map(|exit| {
-                FormerCouncil {
-                    ended: midge::council::EndedCouncil {
-                        cluster: u64::MAX - exit as u64,
-                        term: term(9 << 40),
-                    },
-                    exit,
-                }
-            }),
-            constants: KnownConstants {
-                id: largest().state.id,
-                constants: largest().state.constants,
-            },
-            doubts_end: true,
-            reached: term(8_000 << 40 | 5),
-            has_old_origin: true,
-            news: 0x7654_3210,
-            other_founder: u64::MAX - 2,
-            second_founder: u64::MAX - 3,
-            other_read_at: Instant::from_micros(1 << 60),
-        },
-        clock: ClockId { boot: 0x0123_4567, origin: 0x89ab_cdef },
-        has_unused_id: true,
-        first_founder: u64::MAX,
-        offer: Offer { id: u64::MAX - 1, only_gives: true },
-        former_voters: StoredVoters::of(largest().state.configuration.old_set()),
-    };
-    notes.encode(&mut slot);
-    complete(&mut slot, 1, Some(OWNER.address));
-    assert_eq!((ClaimNotes::decode(&slot), load_record(&[slot, slot])), (notes, Ok(largest())));
 }
 
 #[test]
@@ -247,7 +187,7 @@ fn impossible_content_counts_as_damaged_despite_a_valid_checksum() {
         (10, &[0, 0]),
         (10, &[255, 0]),
         // A term that no council can reach.
-        (74 + 24, &[0xff; 10]),
+        (74 + 17, &[0xff; 10]),
     ] {
         let mut slot = first;
         slot[at..at + bytes.len()].copy_from_slice(bytes);
@@ -260,7 +200,7 @@ fn impossible_content_counts_as_damaged_despite_a_valid_checksum() {
 fn later_format_is_refused_even_if_the_other_slot_is_good() {
     let [first, second] = slots();
     let mut later = first;
-    later[8] = 2;
+    later[8] = 3;
     let later = with_checksum(later);
     for slots in [[later, second], [second, later]] {
         assert_eq!(load_record(&slots), Err(Refusal::OtherFormat));
@@ -285,14 +225,14 @@ fn other_cluster_is_refused_and_other_machine_or_address_gets_a_new_id() {
     let (slot, _) = newest([&first, &second]).unwrap();
     let check = |owner: &Owner| check_owner(slot, owner);
     for cluster in ["other", "default2", "defaul", ""] {
-        assert_eq!(check(&Owner { cluster, ..OWNER }), Err(Refusal::OtherCluster));
+        assert!(!is_of_cluster(slot, &Owner { cluster, ..OWNER }));
     }
     for (owner, why) in [
         (Owner { machine: 8, ..OWNER }, NewId::OtherMachine),
         (Owner { address: OWNER.address.with_port(1), ..OWNER }, NewId::OtherAddress),
         (Owner { address: Address::v4([10, 0, 0, 2], 6434), ..OWNER }, NewId::OtherAddress),
     ] {
-        assert_eq!(check(&owner), Ok(Some(why)), "{owner:?}");
+        assert_eq!(check(&owner), Some(why), "{owner:?}");
     }
 }
 
@@ -301,35 +241,19 @@ fn voter_keeps_its_id_when_its_container_gains_or_loses_the_machine_id() {
     let without = Owner { machine: 0, ..OWNER };
     for (before, after) in [(OWNER, without), (without, OWNER), (without, without)] {
         let slot = slot(&before, 1, &largest());
-        assert_eq!(check_owner(&slot, &after), Ok(None));
+        assert_eq!(check_owner(&slot, &after), None);
         let elsewhere = Owner { address: OWNER.address.with_port(1), ..after };
-        assert_eq!(check_owner(&slot, &elsewhere), Ok(Some(NewId::OtherAddress)));
+        assert_eq!(check_owner(&slot, &elsewhere), Some(NewId::OtherAddress));
     }
 }
 
-/// A voter has moved to another address. If its machine gets the former address back, the voter returns there, and
-/// keeps its vote. So its file has both addresses.
 #[test]
-fn file_of_a_moved_voter_is_accepted_at_both_addresses() {
-    let former = Address::v4([10, 9, 0, 1], 6434);
-    let mut slot = slot(&OWNER, 1, &largest());
-    complete(&mut slot, 2, Some(former));
-    assert_eq!(load_record(&[slot, slot]), Ok(largest()));
-    assert_eq!(slot::addresses(&slot), [former, OWNER.address]);
-    let check = |address| check_owner(&slot, &Owner { address, ..OWNER });
-    assert_eq!((check(former), check(OWNER.address)), (Ok(None), Ok(None)));
-    assert_eq!(check(former.with_port(1)), Ok(Some(NewId::OtherAddress)));
-    let other_machine = Owner { address: former, machine: 8, ..OWNER };
-    assert_eq!(check_owner(&slot, &other_machine), Ok(Some(NewId::OtherMachine)));
-}
-
-#[test]
-fn missing_file_means_a_new_id() {
+fn missing_file_has_no_record() {
     let folder = Folder::new();
-    assert_eq!(folder.read(), Ok((None, Some(NewId::NoFile))));
+    assert_eq!(folder.read(), Ok(None));
     // An agent ignores `council.new`. This file may be incomplete until it is renamed to `council`.
     fs::write(folder.new_file(), slots()[1]).unwrap();
-    assert_eq!(folder.read(), Ok((None, Some(NewId::NoFile))));
+    assert_eq!(folder.read(), Ok(None));
 }
 
 #[test]
@@ -337,7 +261,7 @@ fn file_that_is_truncated_or_not_from_midge_is_refused_as_damaged() {
     let folder = Folder::new();
     folder.put(&slots());
     let whole = fs::read(folder.file()).unwrap();
-    assert_eq!(folder.read(), Ok((Some(record(2)), None)));
+    assert_eq!(folder.read(), Ok(Some(record(2))));
     for len in [0, 1, SLOT_BYTES, 4_096, whole.len() - 1] {
         fs::write(folder.file(), &whole[..len]).unwrap();
         assert_eq!(folder.read().unwrap_err(), Refusal::Damaged, "{len} bytes");
@@ -380,15 +304,16 @@ fn unreadable_file_is_refused() {
 #[test]
 fn record_is_read_from_the_other_slot_if_one_has_a_bad_sector() {
     let read = |errors: [Option<Errno>; 2]| {
-        let slots = read_slots(&mut |offset, slot| {
-            let at = OFFSETS.iter().position(|o| *o == offset).expect("the offset of a slot");
+        let content = read_slots(&mut |offset, slot| {
+            // The file has no mirrors.
+            let Some(at) = OFFSETS.iter().position(|o| *o == offset) else { return Ok(0) };
             if let Some(error) = errors[at] {
                 return Err(error);
             }
             *slot = slots()[at];
             Ok(SLOT_BYTES)
         });
-        load_record(&slots?)
+        load_record(&content?.slots)
     };
     let bad = Some(Errno::EIO);
     assert_eq!(read([None, None]), Ok(record(2)));
@@ -413,84 +338,4 @@ fn refusal_names_a_remedy() {
         assert!(said.contains(words) && said.contains("`council`"), "{said}");
     }
     assert_eq!(Trouble::Failed(Errno::ENOSPC).to_string(), "No space left on device");
-}
-
-/// A doubt begins and ends without a change of the record.
-#[test]
-fn change_of_the_past_gets_a_write_of_its_own() {
-    let mut file = CouncilFile::new(OWNER);
-    for doubts_end in [true, false] {
-        file.has_changed = false;
-        let past = Past { doubts_end, ..Past::NONE };
-        file.set_notes(Instant::ZERO, ClaimNotes { past, ..ClaimNotes::NONE });
-        assert!(file.has_changed);
-    }
-}
-
-/// A voter that does not reach the leader hears of them only from members. The power may fail at any time.
-#[test]
-fn greater_limits_than_those_in_the_record_are_written_at_once() {
-    let State { id, constants: stored, .. } = record(4).state;
-    for (constants, promise_ms, is_urgent) in [
-        (Constants { voters: 5, ..stored }, stored.promise_ms, false),
-        (Constants { promise_ms: 9_000, ..stored }, 0, true),
-        (Constants { lease_ms: 2_500, ..stored }, 0, true),
-        (Constants { drift_ppm: 900, ..stored }, 0, true),
-        (stored, 9_000, true),
-    ] {
-        let mut file = CouncilFile::new(OWNER);
-        file.last = slot(&OWNER, 1, &record(4));
-        let (constants, promise) =
-            (KnownConstants { id, constants }, AnnouncedPromise { id, promise_ms });
-        let past = Past { constants, promise, ..Past::NONE };
-        file.set_notes(Instant::ZERO, ClaimNotes { past, ..ClaimNotes::NONE });
-        assert_eq!(file.has_changed, is_urgent, "{past:?}");
-    }
-}
-
-/// A former voter keeps its last version, so its record does not show that its council has gone on.
-#[test]
-fn later_generation_is_written_at_once() {
-    let term = record(4).state.id.term;
-    let notes = |reached| ClaimNotes { past: Past { reached, ..Past::NONE }, ..ClaimNotes::NONE };
-    for (reached, is_urgent) in [(term.next(), false), (term.next_generation().unwrap(), true)] {
-        let mut file = CouncilFile::new(OWNER);
-        (file.last, file.notes) = (slot(&OWNER, 1, &record(4)), notes(term));
-        file.set_notes(Instant::ZERO, notes(reached));
-        assert_eq!(file.has_changed, is_urgent, "{reached:?}");
-    }
-}
-
-#[test]
-fn time_of_a_stored_reading_counts_only_on_the_same_clock() {
-    let past = Past { other_founder: 7, other_read_at: os::now(), ..Past::NONE };
-    let clock @ ClockId { boot, origin } = ClockId::of(&past);
-    let (known, unknown) = (past.other_read_at, Instant::FAR_FUTURE);
-    for (what, boot, shift_secs, expected) in [
-        ("a restart", boot, 0, known),
-        ("a step forward of the Unix time", boot, 60, known),
-        ("a step back, or a clone with more uptime", boot, -60, known + Duration::from_secs(60)),
-        ("a reboot", boot ^ 2, 3_600, unknown),
-        ("a hidden boot id", 0, 0, known),
-        ("a hidden boot id and a step", 0, -60, unknown),
-    ] {
-        let present = ClockId { boot, origin: origin.wrapping_add_signed(shift_secs) };
-        assert_eq!(clock.convert(known, present), expected, "{what}");
-    }
-    let hidden = ClockId { boot: 0, origin: 60 };
-    assert_eq!(ClockId::NONE.convert(known, hidden), unknown, "two hidden boot ids");
-}
-
-#[test]
-fn stored_reading_is_written_again_when_the_unix_time_was_set() {
-    let past = Past { other_founder: 7, other_read_at: os::now(), ..Past::NONE };
-    let ClockId { boot, origin } = ClockId::of(&past);
-    for (shift_secs, is_written) in [(0, false), (60, true), (-60, true)] {
-        let mut file = CouncilFile::new(OWNER);
-        let clock = ClockId { boot, origin: origin.wrapping_add_signed(shift_secs) };
-        file.notes = ClaimNotes { past, clock, ..ClaimNotes::NONE };
-        file.notes.encode(&mut file.last);
-        file.set_notes(Instant::ZERO, file.notes);
-        assert_eq!(file.has_changed, is_written);
-    }
 }

@@ -375,7 +375,7 @@ fn unresolved_name_is_logged_once_a_minute() {
 }
 
 #[test]
-fn running_lookup_is_repeated_only_if_the_names_are_doubted() {
+fn running_lookup_is_not_repeated() {
     let mut agent = Agent::new();
     agent.add(Source::Options, "seeds.example").unwrap();
     look_up(&mut agent, Instant::ZERO, &[2], Outcome::Whole);
@@ -383,9 +383,6 @@ fn running_lookup_is_repeated_only_if_the_names_are_doubted() {
         agent.seeds.want_all();
         assert_eq!(agent.seeds.begin_lookup().is_some(), begins);
     }
-    assert!(!agent.seeds.has_failing_name());
-    agent.seeds.doubt_names();
-    assert!(agent.seeds.has_failing_name() && agent.seeds.begin_lookup().is_some());
 }
 
 #[test]
@@ -456,24 +453,15 @@ fn name_that_leads_to_a_member_makes_room_for_another_one() {
 }
 
 #[test]
-fn founder_waits_for_a_name_that_is_removed_before_it_has_resolved() {
+fn founder_waits_for_a_list_that_has_not_come_and_for_a_name_that_does_not_resolve() {
     let mut agent = Agent::new();
     agent.node.found(Instant::ZERO, Constants::DEFAULT).unwrap();
-    for list in ["seed.example.com", ""] {
-        agent.seeds.set_lines(Source::File, list.as_bytes());
+    let (change, _) = agent.node.poll_persist().unwrap();
+    agent.node.handle_persisted(Instant::ZERO, change);
+    agent.seeds.wait_for(Source::File);
+    for (list, waits) in [(None, true), (Some("seed.example.com"), true), (Some(""), false)] {
+        list.into_iter().for_each(|it| agent.seeds.set_lines(Source::File, it.as_bytes()));
         agent.sync();
-    }
-    assert!(agent.node.status().joined && agent.node.awaited_seeds().is_some());
-}
-
-/// An elected node waits for such a name, although it keeps the addresses from before.
-#[test]
-fn name_fails_whenever_its_last_lookup_has_found_no_address() {
-    let mut agent = Agent::new();
-    assert!(!agent.seeds.has_failing_name());
-    agent.add(Source::Options, "seeds.example").unwrap();
-    for (hosts, fails) in [(&[][..], true), (&[2], false), (&[], true), (&[3], false)] {
-        look_up(&mut agent, Instant::ZERO, hosts, Outcome::Whole);
-        assert_eq!(agent.seeds.has_failing_name(), fails, "{hosts:?}");
+        assert_eq!(agent.node.obstacle(Instant::ZERO).is_some(), waits, "{list:?}");
     }
 }

@@ -292,8 +292,7 @@ fn voters_whose_network_was_interrupted_have_their_votes_again() {
         for agent in &agents {
             eventually("the change of voters is over", || {
                 let answer = agent.get("/v1/voters")?;
-                let has_three = answer["voters"].as_array().is_some_and(|it| it.len() == 3);
-                if has_three && answer["changing"] == false { Ok(()) } else { Err(answer.to_string()) }
+                if answer["fault_tolerant"] == true { Ok(()) } else { Err(answer.to_string()) }
             });
         }
         ip(&["addr", "flush", "dev", "near"]);
@@ -310,4 +309,3 @@ fn voters_whose_network_was_interrupted_have_their_votes_again() {
         drop(other);
     });
 }
-

@@ -99,7 +99,7 @@ impl Store {
     /// Starts one or three agents, and waits until all of them vote, and one leads.
     pub(crate) fn found(&self, count: u32, more: &[&str]) -> Council {
         let council = Council::start(self.options(&hosts(count), more));
-        council.wait_for_voters(count as usize);
+        council.wait_until_settled(count as usize);
         council.leader_after(0);
         council
     }

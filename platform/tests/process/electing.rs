@@ -9,7 +9,9 @@ use midge_agent::monotonic;
 use nix::sys::signal::Signal;
 
 use crate::claims::{Claim, claims, conflict};
-use crate::harness::{Agent, Directory, Options, command_with_default_signals, eventually, stdout, wait_for_one_view};
+use crate::harness::{
+    Agent, Directory, Options, command_with_default_signals, eventually, stdout, wait_for_one_view,
+};
 
 /// Options of an agent that may vote at once and logs its claims. No other process uses the agent's address, so the
 /// agent can use it again after a restart.
@@ -84,7 +86,7 @@ impl Council {
             voter(&[more, &["--bootstrap"]].concat()),
             (1..count).map(|_| voter(more)),
         );
-        council.wait_for_voters(count.min(3));
+        council.wait_until_settled(count.min(3));
         council
     }
 
@@ -111,7 +113,7 @@ impl Council {
         let list = format!("--bootstrap-members={}", hosts.join(","));
         let options = voters_at(&hosts, &[&[list.as_str()], more].concat());
         let council = Self::start(options);
-        council.wait_for_voters(count as usize);
+        council.wait_until_settled(count as usize);
         council
     }
 
@@ -160,6 +162,17 @@ impl Council {
     pub(crate) fn wait_for_voters(&self, count: usize) {
         for agent in &self.agents {
             agent.wait_for_log(&["event=voters", &format!(" voters={count} ")]);
+        }
+    }
+
+    /// Waits until a new council has this number of voters, and no longer depends on its founder.
+    pub(crate) fn wait_until_settled(&self, count: usize) {
+        self.wait_for_voters(count);
+        for agent in self.agents.iter().filter(|_| count > 1) {
+            eventually("the change of voters is over", || {
+                let answer = agent.get("/v1/voters")?;
+                if answer["fault_tolerant"] == true { Ok(()) } else { Err(answer.to_string()) }
+            });
         }
     }
 

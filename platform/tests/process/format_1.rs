@@ -57,7 +57,8 @@ fn three_voters_and_a_member_lead_again() {
 
 #[test]
 fn voters_in_the_middle_of_a_change_lead_again() {
-    let nodes = [("joint-1", at(21)), ("joint-2", at(22)), ("joint-3", at(23)), ("joint-4", at(24))];
+    let nodes =
+        [("joint-1", at(21)), ("joint-2", at(22)), ("joint-3", at(23)), ("joint-4", at(24))];
     assert_tokens_rise(&nodes, &[], 3_773_525_706_092_059, 3_773_960_980_267_009);
 }
 

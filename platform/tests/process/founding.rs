@@ -4,9 +4,7 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 
 use crate::electing::{Council, hosts, voter, voters_at, wait_for_probes};
-use crate::harness::{
-    Agent, Directory, Options, eventually, midge, request, stderr, write_program,
-};
+use crate::harness::{Directory, Options, eventually, midge, request, stderr, write_program};
 use crate::nameserver::{Manner, Nameserver};
 
 #[test]
@@ -228,7 +226,10 @@ fn wrong_council_options_are_refused() {
         (&["--lease=400001"], "`400001` is not"),
         (&["--lease=4294969296"], "`4294969296` is not"),
         (&["--lease=2s"], "`2s` is not"),
-        (&["--claim-lease=2999"], "--claim-lease: `2999` is not a number of milliseconds from 3000"),
+        (
+            &["--claim-lease=2999"],
+            "--claim-lease: `2999` is not a number of milliseconds from 3000",
+        ),
         (&["--claim-lease=3600001"], "`3600001` is not"),
         (&["--claim-lease=0"], "--claim-lease: add --bootstrap-cmd"),
         (&["--eligible-after=86400001"], "--eligible-after: `86400001` is not a number of"),

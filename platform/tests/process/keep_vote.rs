@@ -60,4 +60,3 @@ fn keep_vote_needs_a_state_directory() {
     assert_eq!(output.status.code(), Some(2));
     assert!(stderr(&output).contains("--keep-vote: add --state-dir DIR"), "{}", stderr(&output));
 }
-

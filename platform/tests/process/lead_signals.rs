@@ -16,7 +16,7 @@ use nix::unistd::setsid;
 
 use crate::electing::Council;
 use crate::harness::{
-    Agent, Options, Running, binary, eventually, reset_signals, stderr, without_variables,
+    Agent, Directory, Running, binary, eventually, reset_signals, stderr, without_variables,
 };
 use crate::lead::child_of;
 use crate::lead_status::{

@@ -192,7 +192,10 @@ fn voters_at_new_addresses_are_recovered_by_force() {
         let moved = &council.agents[0];
         council.wait_for_possible_recovery(0);
         let status = run(moved, &["status"]);
-        assert!(status.contains("another address") && status.contains("recover --plan"), "{status}");
+        assert!(
+            status.contains("another address") && status.contains("recover --plan"),
+            "{status}"
+        );
         assert_eq!(council.claims().last().map(|claim| claim.token), Some(first.token));
         run(moved, &["recover", "--force"]);
         council.leader_after(first.token);

@@ -67,7 +67,8 @@ fn fleet_that_stops_at_once_leads_again_and_its_nodes_without_disks_never_vote()
 
 #[test]
 fn two_nodes_have_one_voter_which_hands_over_when_it_stops() {
-    let mut council = Council::found_by(voter(&["--state-dir=STATE", "--bootstrap"]), [voter(DURABLE)]);
+    let mut council =
+        Council::found_by(voter(&["--state-dir=STATE", "--bootstrap"]), [voter(DURABLE)]);
     for (stopping, staying) in [(0, 1), (1, 0)] {
         let last = council.wait_for_one_leader();
         assert_eq!(voters(&council.agents[stopping]).unwrap(), [council.agents[stopping].addr()]);

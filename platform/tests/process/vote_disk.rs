@@ -72,7 +72,11 @@ fn found_on([first, others @ ..]: [&SlowDisk; 3]) -> Council {
         let answer = council.agents[council.leader_after(0).agent].get("/v1/voters")?;
         let newest = &answer["accepted"];
         let mut voters = answer["voters"].as_array().into_iter().flatten();
-        if answer["changing"] == false && voters.all(|it| it["accepted"] == *newest) { Ok(()) } else { Err(answer.to_string()) }
+        if answer["fault_tolerant"] == true && voters.all(|it| it["accepted"] == *newest) {
+            Ok(())
+        } else {
+            Err(answer.to_string())
+        }
     });
     council
 }

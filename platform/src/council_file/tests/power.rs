@@ -6,8 +6,9 @@ use midge::council::{Record, Term};
 use nix::errno::Errno;
 
 use super::super::disk::{Disk, NextWrite, OFFSETS, Place, write};
-use super::super::slot::{Refusal, SLOT_BYTES, Slot, newest, sequence};
-use super::{OWNER, own_record, record, slot};
+use super::super::slot::{Refusal, SLOT_BYTES, Slot, encode, newest, sequence};
+use super::format_1::fixture;
+use super::{OWNER, record};
 
 /// How many agents use the disk, one after the other.
 const AGENTS: u32 = 2;
@@ -75,14 +76,12 @@ enum Flaw {
     NoSyncOfTheNewFile,
     /// An agent writes to `council.new` while an earlier agent may still rename this file.
     NoLock,
-    /// An agent adopts a file to which an earlier agent may still write.
-    AdoptLockedFile,
-    /// An agent adopts a file that an earlier agent may still replace.
-    AdoptBeforeRename,
-    /// An agent that adopts a file does not sync it.
-    AdoptWithoutSync,
-    /// An agent that adopts a file reads it from the system's cache.
-    AdoptFromCache,
+    /// Without room for a new file, an agent reuses one to which an earlier agent may still write.
+    ReuseLockedFile,
+    /// It reuses one that an earlier agent may still replace.
+    ReuseBeforeRename,
+    /// It reads that file from the system's cache.
+    ReuseFromCache,
 }
 
 struct File {
@@ -138,8 +137,6 @@ struct SimDisk<'a> {
     is_off: bool,
     /// The agent has crashed.
     is_dead: bool,
-    /// The agent has opened the file to adopt it, and has not written since.
-    is_adopting: bool,
 }
 
 impl SimDisk<'_> {
@@ -285,22 +282,15 @@ impl File {
 }
 
 impl Disk for SimDisk<'_> {
-    /// The records have to be safe on a disk that has no room for mirrors.
-    fn write_far_mirror(&mut self, _: u32, _: &Slot) {}
-
-    fn write_near_mirror(&self, _: u32, _: &Slot) {}
-
     fn has_reserve(&mut self) -> bool {
         self.name.is_none() || self.choices.pick(2) == 0
     }
-
-    fn write_line_ends(&self) {}
 
     fn open(&mut self) -> Result<(), Errno> {
         self.lock = None;
         self.step(Step::Open)?;
         self.open = self.name.expect("the file exists");
-        if self.is_locked(self.name) && self.flaw != Flaw::AdoptLockedFile {
+        if self.is_locked(self.name) && self.flaw != Flaw::ReuseLockedFile {
             return Err(Errno::EAGAIN);
         }
         self.lock = self.name;
@@ -310,16 +300,15 @@ impl Disk for SimDisk<'_> {
     fn open_alone(&mut self) -> Result<(), Errno> {
         self.lock = None;
         self.step(Step::Open)?;
-        if self.is_locked(self.new_name) && self.flaw != Flaw::AdoptBeforeRename {
+        if self.is_locked(self.new_name) && self.flaw != Flaw::ReuseBeforeRename {
             return Err(Errno::EAGAIN);
         }
-        self.is_adopting = true;
         self.open()
     }
 
     fn read(&mut self) -> Result<[Slot; 2], Errno> {
         self.step(Step::Open)?;
-        let keeps_cache = self.flaw == Flaw::AdoptFromCache;
+        let keeps_cache = self.flaw == Flaw::ReuseFromCache;
         let file = self.file();
         for at in (0..2).filter(|at| file.unsynced[*at].is_empty() && !keeps_cache) {
             file.seen[at] = file.disk[at];
@@ -343,8 +332,8 @@ impl Disk for SimDisk<'_> {
     }
 
     fn write(&mut self, offset: u32, slot: &Slot) -> Result<(), Errno> {
-        let at = OFFSETS.iter().position(|o| *o == offset).expect("a slot begins there");
-        self.is_adopting = false;
+        // The records have to survive these faults without their mirrors.
+        let Some(at) = OFFSETS.iter().position(|o| *o == offset) else { return Ok(()) };
         let step = self.step(Step::Write { file: self.open, at, slot: Box::new(*slot) });
         if step.is_ok() {
             self.file().put(at, *slot);
@@ -359,7 +348,6 @@ impl Disk for SimDisk<'_> {
         let step = self.step(Step::Sync { file: self.open });
         let is_left_out = match self.flaw {
             Flaw::NoSync => true,
-            Flaw::AdoptWithoutSync => self.is_adopting,
             Flaw::NoSyncOfTheNewFile => self.new_name == Some(self.open),
             _ => false,
         };
@@ -439,13 +427,12 @@ impl Agent {
 struct Found {
     sequence: u64,
     record: Record,
-    slot: Slot,
 }
 
 impl Found {
     fn of(slots: &[Slot; 2]) -> Result<Self, Refusal> {
         let (slot, sequence) = newest(slots.each_ref())?;
-        Ok(Self { sequence, record: own_record(slot)?, slot: *slot })
+        Ok(Self { sequence, record: super::super::slot::record(slot).ok_or(Refusal::Damaged)? })
     }
 }
 
@@ -460,7 +447,7 @@ struct Cache {
 impl Cache {
     fn slot(&mut self, sequence: u64, record: &Record) -> Slot {
         let key = (sequence, record.term);
-        *self.encoded.entry(key).or_insert_with(|| slot(&OWNER, sequence, record))
+        *self.encoded.entry(key).or_insert_with(|| encode(&OWNER, sequence, record))
     }
 }
 
@@ -481,25 +468,34 @@ impl Ledger {
     }
 }
 
-/// Runs the agents, and cuts the power at the end. Returns whether the ledger allowed everything that was found.
-fn walk(choices: &mut Choices, cache: &mut Cache, flaw: Flaw, faults: u32) -> bool {
+/// Runs the agents on a disk that may have a `file` already, and cuts the power at the end. Returns whether the ledger allowed everything that was found.
+fn walk(
+    choices: &mut Choices,
+    cache: &mut Cache,
+    flaw: Flaw,
+    faults: u32,
+    file: Option<[Slot; 2]>,
+) -> bool {
     let mut disk = SimDisk {
         choices,
         cache,
         flaw,
         faults,
-        files: vec![],
-        name: None,
+        files: Vec::from_iter(file.map(|it| File {
+            seen: it,
+            disk: it,
+            unsynced: [vec![], vec![]],
+        })),
+        name: file.map(|_| 0),
         new_name: None,
-        name_on_disk: None,
+        name_on_disk: file.map(|_| 0),
         open: 0,
         lock: None,
         late: None,
         is_off: false,
         is_dead: false,
-        is_adopting: false,
     };
-    let mut ledger = Ledger { safe: None, later: vec![] };
+    let mut ledger = Ledger { safe: disk.load().unwrap().map(|found| found.record), later: vec![] };
     let mut term = 0;
     for _ in 0..AGENTS {
         let Ok(found) = disk.load() else { return false };
@@ -520,23 +516,19 @@ fn walk(choices: &mut Choices, cache: &mut Cache, flaw: Flaw, faults: u32) -> bo
 fn run_agent(disk: &mut SimDisk<'_>, ledger: &mut Ledger, term: &mut u64, found: Option<Found>) {
     let sequence = found.as_ref().map_or(0, |found| found.sequence);
     let mut agent = Agent::start(disk, sequence);
-    let found_slot = found.as_ref().map(|found| found.slot);
     // The found record may be only in the cache of the system, so the agent first stores it again.
     let mut unconfirmed = found.map(|found| found.record);
     if disk.flaw == Flaw::TrustWhatWasRead {
         ledger.safe = unconfirmed.take().or(ledger.safe.take());
     }
-    for number in 1..=WRITES {
+    for _ in 0..WRITES {
         let next = unconfirmed.clone().unwrap_or_else(|| {
-            // The last write may be a copy of the record.
-            let is_copy = number == WRITES && disk.choices.pick(2) == 1;
-            *term += u64::from(!is_copy);
+            *term += 1;
             record(*term)
         });
         ledger.later.push(next.clone());
         let (sequence, place) = agent.next();
-        let found_slot = found_slot.filter(|_| place == Place::Found);
-        let slot = found_slot.unwrap_or_else(|| disk.cache.slot(sequence, &next));
+        let slot = disk.cache.slot(sequence, &next);
         let written = write(disk, place, &slot);
         if disk.is_off || disk.is_dead {
             return;
@@ -556,12 +548,12 @@ fn run_agent(disk: &mut SimDisk<'_>, ledger: &mut Ledger, term: &mut u64, found:
 }
 
 /// Runs walks with all choices, up to the first bad walk. Returns the number of walks, and whether all were good.
-fn walk_all(flaw: Flaw, faults: u32) -> (u32, bool) {
+fn walk_all(flaw: Flaw, faults: u32, file: Option<[Slot; 2]>) -> (u32, bool) {
     let (mut choices, mut cache) = (Choices::default(), Cache::default());
     let mut walks = 0;
     loop {
         walks += 1;
-        if !walk(&mut choices, &mut cache, flaw, faults) {
+        if !walk(&mut choices, &mut cache, flaw, faults, file) {
             return (walks, false);
         }
         if !choices.advance() {
@@ -572,9 +564,17 @@ fn walk_all(flaw: Flaw, faults: u32) -> (u32, bool) {
 
 #[test]
 fn stored_record_survives_any_two_power_cuts_errors_or_crashes() {
-    let (walks, good) = walk_all(Flaw::None, 2);
+    let (walks, good) = walk_all(Flaw::None, 2, None);
     assert!(good, "walk {walks}");
     assert!(walks > 10_000, "{walks}");
+}
+
+#[test]
+fn record_of_format_1_survives_any_fault_in_the_first_writes_of_format_2() {
+    let bytes = fixture("voter-1");
+    let file = OFFSETS.map(|at| bytes[at as usize..][..SLOT_BYTES].try_into().unwrap());
+    let (walks, good) = walk_all(Flaw::None, 1, Some(file));
+    assert!(good && walks > 100, "walk {walks}");
 }
 
 #[test]
@@ -587,12 +587,11 @@ fn every_omitted_safeguard_loses_a_record() {
         Flaw::NoSyncOfTheDirectory,
         Flaw::NoSyncOfTheNewFile,
         Flaw::NoLock,
-        Flaw::AdoptLockedFile,
-        Flaw::AdoptBeforeRename,
-        Flaw::AdoptWithoutSync,
-        Flaw::AdoptFromCache,
+        Flaw::ReuseLockedFile,
+        Flaw::ReuseBeforeRename,
+        Flaw::ReuseFromCache,
     ] {
         // Walks with one fault are few, and find most flaws.
-        assert!((1..=2).any(|faults| !walk_all(flaw, faults).1), "{flaw:?} is not found");
+        assert!((1..=2).any(|faults| !walk_all(flaw, faults, None).1), "{flaw:?} is not found");
     }
 }

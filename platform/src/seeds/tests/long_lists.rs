@@ -20,7 +20,6 @@ fn nodes_keep_different_parts_of_a_list_that_does_not_fit() {
                 }
                 let domain = if kind == "names" { ".example" } else { "" };
                 agent.seeds.set_lines(Source::File, lines(2..=151, domain).as_bytes());
-                assert!(!agent.seeds.has_lost_some, "a founder need not wait");
                 agent.seeds.targets().map(|target| target.to_string()).collect()
             };
             let kept = read();

@@ -48,14 +48,13 @@ fn list_that_fits_has_no_spares() {
 }
 
 #[test]
-fn spare_names_keep_their_last_addresses_and_are_repeated_while_they_fail() {
+fn spare_names_keep_their_last_addresses() {
     let (mut seeds, mut spares) = (Box::new(Seeds::EMPTY), Spares::boxed());
     spares.take_lines(&mut seeds, Source::File, lines(2..=100, ".example").as_bytes());
     assert!(search(&seeds, &mut spares, false).is_empty());
-    spares.want_failing_names();
+    spares.begin_search(&seeds, &[]);
     let asked = search(&seeds, &mut spares, true);
     assert_eq!(asked.len(), 99 - 32);
-    spares.want_failing_names();
     assert!(!spares.has_work());
     spares.begin_search(&seeds, &[]);
     assert_eq!(search(&seeds, &mut spares, false), asked);
@@ -72,20 +71,4 @@ fn spares_have_a_limit_and_a_new_list_gets_all_their_space() {
         spares.take_lines(&mut seeds, Source::Command, list.as_bytes());
         assert_eq!(search(&seeds, &mut spares, true).len(), 8_192);
     }
-}
-
-#[test]
-fn addresses_that_are_asked_again_take_turns() {
-    let (mut seeds, mut spares) = (Box::new(Seeds::EMPTY), Spares::boxed());
-    spares.take_lines(&mut seeds, Source::File, lines(2..=41, "").as_bytes());
-    let mut asked = std::vec::Vec::new();
-    for _ in 0..8 {
-        assert!(spares.ask_again(&mut |address| {
-            let host = address.octets()[15];
-            asked.extend(Some(host).filter(|host| host % 10 == 0));
-            host % 10 == 0
-        }));
-    }
-    assert_eq!(asked, [10, 20, 30, 40, 10, 20, 30, 40]);
-    assert!(!spares.ask_again(&mut |_| false));
 }
