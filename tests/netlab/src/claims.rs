@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::time::Duration;
 
 /// A span in which an agent leads without interruption, or in which a command [runs](crate::runs).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,6 +78,17 @@ pub fn claims_by<S: AsRef<str>>(logs: &[S], time: impl Fn(usize, u64) -> u64) ->
 /// may get another one in the same term, with the same token.
 pub fn leaderships(claims: &[Claim]) -> usize {
     claims.iter().map(|claim| claim.token).collect::<BTreeSet<_>>().len()
+}
+
+/// The longest time without a leader from the first of these leases until `end_us`. They must be sorted by their start.
+pub fn longest_gap(claims: &[Claim], end_us: u64) -> Duration {
+    let mut led_until_us = claims.first().map_or(end_us, |first| first.from_us);
+    let mut longest_us = 0;
+    for claim in claims {
+        longest_us = longest_us.max(claim.from_us.saturating_sub(led_until_us));
+        led_until_us = led_until_us.max(claim.until_us);
+    }
+    Duration::from_micros(longest_us.max(end_us.saturating_sub(led_until_us)))
 }
 
 fn parse(line: &str) -> Option<(u64, u64, u64)> {
@@ -150,7 +162,7 @@ pub fn conflict_of_holders(runs: &[Claim], slots: usize) -> Option<Conflict> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Claim, claims, conflict, conflict_of_holders, leaderships};
+    use super::{Claim, claims, conflict, conflict_of_holders, leaderships, longest_gap};
 
     fn line(token: u64, at_us: u64, until_us: u64) -> String {
         format!("2026-01-01T00:00:00Z debug claim={token} at_us={at_us} until_us={until_us}\n")
@@ -166,6 +178,13 @@ mod tests {
         assert_eq!(found, expected);
         assert_eq!(conflict(&found), None);
         assert_eq!(leaderships(&found), 2, "the second leader has had two leases");
+    }
+
+    #[test]
+    fn time_without_a_leader_counts_between_leases_and_after_the_last_one() {
+        let found = claims(&[line(1, 50, 60), line(2, 75, 90)]);
+        assert_eq!(longest_gap(&found, 100).as_micros(), 15);
+        assert_eq!(longest_gap(&found, 110).as_micros(), 20);
     }
 
     #[test]

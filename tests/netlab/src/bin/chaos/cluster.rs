@@ -16,12 +16,17 @@ use crate::late::Late;
 /// The result of a scenario: a sentence with figures, or an error.
 pub(crate) type Outcome<T = String> = Result<T, Box<dyn Error>>;
 
+/// An agent ends within this time after SIGTERM: 25 s and the longest promise for its vote, and 3 s to tell the members.
+const DEPARTURE: Duration = Duration::from_secs(31);
+
 /// Agents on the hosts of a network. All of them join through the agent on host 0.
 pub(crate) struct Cluster<'a> {
     pub(crate) network: &'a Network,
     kind: Kind,
     /// More arguments for new agents. `#` stands for the number of the host.
     pub(crate) extra_arguments: Vec<String>,
+    /// The directory of the scenario, and that of the present agents.
+    root: PathBuf,
     directory: PathBuf,
     agents: BTreeMap<Ipv4Addr, Agent>,
     /// For each host whose log `logged` reads: where reading begins, in bytes from the start of the log.
@@ -34,10 +39,18 @@ impl<'a> Cluster<'a> {
             network,
             kind,
             extra_arguments: Vec::new(),
+            root: directory.clone(),
             directory,
             agents: BTreeMap::new(),
             checked_from: BTreeMap::new(),
         }
+    }
+
+    /// Kills all agents. The next ones get a directory of this name for their files.
+    pub(crate) fn start_over(&mut self, name: &str) -> Outcome<()> {
+        self.agents.clear();
+        self.directory = self.root.join(name);
+        Ok(fs::create_dir(&self.directory)?)
     }
 
     /// The program of the agents.
@@ -76,14 +89,21 @@ impl<'a> Cluster<'a> {
         self.agents.remove(&address);
     }
 
-    /// Lets agents leave, and waits until each has ended with status 0.
+    /// Sends SIGTERM to agents, and waits until each has ended with status 0.
     pub(crate) fn leave(&mut self, hosts: impl IntoIterator<Item = usize>) -> Outcome<()> {
+        let runs = |host: &usize| self.agents.contains_key(&self.address(*host));
+        let hosts: Vec<usize> = hosts.into_iter().filter(runs).collect();
+        hosts.iter().for_each(|host| self.signal(*host, Signal::SIGTERM));
+        self.await_exit(hosts)
+    }
+
+    /// Waits until these agents, which have got SIGTERM, have ended with status 0.
+    pub(crate) fn await_exit(&mut self, hosts: Vec<usize>) -> Outcome<()> {
         let addresses: Vec<Ipv4Addr> = hosts.into_iter().map(|host| self.address(host)).collect();
         let mut leaving: Vec<Agent> =
             addresses.iter().filter_map(|address| self.agents.remove(address)).collect();
-        leaving.iter().for_each(|agent| agent.signal(Signal::SIGTERM));
         let mut failed = None;
-        until(Duration::from_secs(30), || {
+        until(DEPARTURE, || {
             leaving.retain_mut(|agent| match agent.ended() {
                 None => true,
                 Some(0) => false,
@@ -94,7 +114,7 @@ impl<'a> Cluster<'a> {
             });
             leaving.is_empty()
         })
-        .ok_or_else(|| format!("{} agents still run 30 s after SIGTERM", leaving.len()))?;
+        .ok_or_else(|| format!("{} agents still run {DEPARTURE:?} after SIGTERM", leaving.len()))?;
         failed.map_or(Ok(()), |failed| Err(failed.into()))
     }
 

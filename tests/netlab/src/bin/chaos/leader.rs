@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use midge::council::Constants;
-use netlab::claims::{Claim, claims, conflict, leaderships};
+use netlab::claims::{Claim, claims, conflict, leaderships, longest_gap};
 use netlab::clocks::{Clocks, boot_us};
 use netlab::document::median;
 use netlab::until;
@@ -16,22 +16,15 @@ use nix::sys::signal::Signal;
 
 use crate::cluster::{Cluster, Outcome};
 use crate::late::Late;
+use crate::scenarios::PATIENCE;
 
 pub(crate) const FILE: &str = file!();
 
 /// The number of agents in each scenario of this file except [`jump`]. Three of them are voters.
 const HOSTS: usize = 5;
 
-/// The time-out of each wait, such as that for the next leader.
-const PATIENCE: Duration = Duration::from_secs(60);
-
-/// The constants of the council, with a lease of 2 s.
-const CONSTANTS: Constants = Constants::DEFAULT;
-
-/// The pause after each restart in [`failover`]. A voter that restarts has forgotten how long the leases of earlier
-/// leaders last. So it assumes the longest possible time, which is this one. Without the pause, the next leader might
-/// have to wait until this time is over.
-const PROMISE: Duration = Duration::from_millis(CONSTANTS.promise_ms as u64);
+/// The pause after each restart in [`failover`]. After its start, a voter helps no election for this time.
+const PROMISE: Duration = Constants::DEFAULT.promise();
 
 /// The limits for the time from the crash of a leader to the next leader: first for the median, then for the longest
 /// time. In this time, the lease of the killed leader ends, and another node is elected.
@@ -110,10 +103,10 @@ pub(crate) fn jump(cluster: &mut Cluster, quick: bool) -> Outcome {
     cluster.await_one_view(PATIENCE)?;
     cluster.leave(0..size - 3)?;
     cluster.await_one_view(PATIENCE)?;
+    let end_us = boot_us();
     leader_after(cluster, first.token)?;
     let all = checked_leases(cluster)?;
-    let gaps = all.windows(2).map(|pair| pair[1].from_us.saturating_sub(pair[0].until_us));
-    let longest = Duration::from_micros(gaps.max().unwrap_or(0));
+    let longest = longest_gap(&all, end_us);
     if longest > TRANSFER {
         return Err(Late(format!("nobody led for {} ms", longest.as_millis())).into());
     }
@@ -187,7 +180,6 @@ fn start_council(cluster: &mut Cluster, size: usize) -> Outcome<Clocks> {
     let clocks = Clocks::start(&segments.collect::<Vec<_>>());
     cluster.extra_arguments =
         ["--log=debug", "--on-term=leave", "--eligible-after=3000"].map(String::from).into();
-    cluster.extra_arguments.push(format!("--lease={}", CONSTANTS.lease_ms));
     cluster.extra_arguments.push(format!("--clockbound={}", cluster.path("shm#")));
     cluster.extra_arguments.push(format!("--state-dir={}", cluster.path("state#")));
     cluster.extra_arguments.push("--bootstrap".into());
@@ -228,13 +220,18 @@ fn kill_leaders(
 
 /// Waits until a running agent leads with a greater fencing token than `token`.
 fn leader_after(cluster: &Cluster, token: u64) -> Outcome<Claim> {
+    leader_within(cluster, token, PATIENCE)
+}
+
+/// Like [`leader_after`], with this time-out.
+pub(crate) fn leader_within(cluster: &Cluster, token: u64, timeout: Duration) -> Outcome<Claim> {
     let running = cluster.addresses();
     let last_lines = |host| match cluster.address(host) {
         own if running.contains(&own) => cluster.last_log_lines(own),
         _ => String::new(),
     };
     let mut found = None;
-    until(PATIENCE, || {
+    until(timeout, || {
         let logs: Vec<String> = (0..cluster.network.hosts().len()).map(last_lines).collect();
         let now = boot_us();
         let leads = |claim: &Claim| claim.token > token && claim.until_us > now;
@@ -246,7 +243,7 @@ fn leader_after(cluster: &Cluster, token: u64) -> Outcome<Claim> {
 
 /// Returns all leases, or an error if two agents led at the same time, or if the token did not rise from one leader to
 /// the next.
-fn checked_leases(cluster: &Cluster) -> Outcome<Vec<Claim>> {
+pub(crate) fn checked_leases(cluster: &Cluster) -> Outcome<Vec<Claim>> {
     let hosts = 0..cluster.network.hosts().len();
     let logs: Vec<String> = hosts.map(|host| cluster.log(cluster.address(host))).collect();
     let all = claims(&logs);

@@ -9,7 +9,9 @@
 //! Many scenarios wait until all agents have *one view*: each agent lists exactly the running agents as live members.
 //! The logs of the agents show which members they have declared failed.
 
+mod claim_store;
 mod cluster;
+mod fleet;
 mod flood;
 mod hostile;
 mod late;
@@ -29,7 +31,7 @@ use std::time::Instant;
 
 use netlab::{Kind, Network, RunDirectory};
 
-use cluster::Cluster;
+use cluster::{Cluster, Outcome};
 use late::{Late, Witness};
 use scenarios::{Entry, NOT_IN_SHORT, SCENARIOS};
 
@@ -46,7 +48,12 @@ fn main() -> ExitCode {
         soak::job(log.as_ref(), length_ms.unwrap_or(u64::MAX));
         return ExitCode::SUCCESS;
     }
-    match run() {
+    // Agents start it as their claim command.
+    let outcome = match argument("--claim") {
+        Some(socket) => claim_store::command(socket.as_ref()).map(|()| true).map_err(Into::into),
+        None => run(),
+    };
+    match outcome {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
@@ -59,6 +66,21 @@ fn main() -> ExitCode {
 /// Returns the value of an option.
 fn argument(name: &str) -> Option<String> {
     env::args().skip_while(|argument| argument != name).nth(1)
+}
+
+/// Reads a number from an environment variable; `None` if the variable is not set.
+fn read_number(variable: &str) -> Outcome<Option<u64>> {
+    let Some(text) = env::var_os(variable) else { return Ok(None) };
+    let number = text.to_str().and_then(|text| text.parse().ok());
+    Ok(Some(number.ok_or_else(|| format!("{variable}: {} is no number", text.display()))?))
+}
+
+/// Reads from `CHAOS_RUNS` how often a scenario repeats its measurement.
+fn read_runs(default: u64) -> Outcome<u64> {
+    match read_number("CHAOS_RUNS")? {
+        Some(0) => Err("CHAOS_RUNS: a measurement needs at least 1 run".into()),
+        runs => Ok(runs.unwrap_or(default)),
+    }
 }
 
 /// Runs the scenarios. Returns `false` if one of them failed.
@@ -113,16 +135,24 @@ fn run_on_own_network(
     quick: bool,
     next: impl Fn() -> Option<&'static Entry>,
 ) -> Result<bool, Box<dyn Error>> {
-    work.separate_thread()?;
-    let hosts = if quick { 20 } else { 60 };
-    let network = Network::new(hosts)?;
+    let mut last_network: Option<Network> = None;
     let witness = Witness::start();
     let mut passed = true;
     while let Some((name, file, scenario)) = next() {
+        let hosts = match *name {
+            "shrink" => fleet::LARGE,
+            _ if quick => 20,
+            _ => 60,
+        };
+        let network = match last_network.take().filter(|it| it.hosts().len() == hosts) {
+            Some(network) => network,
+            None => work.separate_thread().and_then(|()| Network::new(hosts as u8))?,
+        };
+        let network = &*last_network.insert(network);
         let start = Instant::now();
         let directory = work.path().join(name);
         std::fs::create_dir(&directory)?;
-        let mut cluster = Cluster::new(Kind::Midge(midge.into()), &network, directory.clone());
+        let mut cluster = Cluster::new(Kind::Midge(midge.into()), network, directory);
         // This call resets the measurement, so that the next call returns the longest delay during the scenario.
         witness.take_longest_ms();
         let result = scenario(&mut cluster, quick);
@@ -145,7 +175,7 @@ fn run_on_own_network(
                 passed = false;
                 println!("chaos: {name}: FAILED after {seconds} s: {error}");
                 println!("chaos: {name}: views: {}", cluster.describe_wrong_views());
-                println!("chaos: {name}: to read the logs: less {}/*.log", directory.display());
+                println!("chaos: {name}: to read the logs: less {}*.log", cluster.path(""));
                 println!(
                     "chaos: {name}: to repeat the scenario: make chaos ONLY={name}{}",
                     if quick { " QUICK=1" } else { "" }

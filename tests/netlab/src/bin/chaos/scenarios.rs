@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 
 use crate::cluster::{Cluster, Outcome, addresses};
 use crate::late::{Late, during};
-use crate::{flood, leader, nightly, soak, system_calls};
+use crate::{fleet, flood, leader, nightly, soak, system_calls};
 
 /// `true` asks for the short form (`make chaos QUICK=1`), `false` for the long one.
 type Scenario = fn(&mut Cluster, bool) -> Outcome;
@@ -18,7 +18,7 @@ type Scenario = fn(&mut Cluster, bool) -> Outcome;
 pub(crate) type Entry = (&'static str, &'static str, Scenario);
 
 /// The scenarios in the order in which the long form runs them.
-pub(crate) static SCENARIOS: [Entry; 19] = [
+pub(crate) static SCENARIOS: [Entry; 22] = [
     ("burst", file!(), burst),
     ("crash", file!(), crash),
     ("pause", file!(), pause),
@@ -31,8 +31,11 @@ pub(crate) static SCENARIOS: [Entry; 19] = [
     ("leader", leader::FILE, leader::leader),
     ("cut_off", leader::FILE, leader::cut_off),
     ("jump", leader::FILE, leader::jump),
+    ("shrink", fleet::FILE, fleet::shrink),
+    ("takeover", fleet::FILE, fleet::takeover),
     ("storm", leader::FILE, leader::storm),
     ("nightly", nightly::FILE, nightly::nightly),
+    ("two_stores", soak::two_stores::FILE, soak::two_stores::two_stores),
     ("soak", soak::FILE, soak::soak),
     ("lease", soak::lease::FILE, soak::lease::lease),
     ("slow_disks", soak::slow_disks::FILE, soak::slow_disks::slow_disks),
@@ -42,15 +45,15 @@ pub(crate) static SCENARIOS: [Entry; 19] = [
 
 /// Scenarios that the short form leaves out. Each of them takes at least a minute, or tests the same as another
 /// scenario.
-pub(crate) const NOT_IN_SHORT: [&str; 5] =
-    ["system_calls", "failover", "storm", "lease", "slow_disks"];
+pub(crate) const NOT_IN_SHORT: [&str; 7] =
+    ["system_calls", "failover", "shrink", "takeover", "storm", "lease", "slow_disks"];
 
 /// When a fault has ended, the agents must have one view within this time: each agent lists exactly the running agents.
 const HEALED: Duration = Duration::from_secs(10);
 /// Agents that start together must have one view within this time.
 const BURST: Duration = Duration::from_secs(3);
 /// The time-out for steps whose duration is only printed.
-const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(crate) fn seconds(time: Duration) -> String {
     format!("{:.1} s", time.as_secs_f64())

@@ -16,9 +16,7 @@ use netlab::document::{self, median, program};
 use netlab::voters::{NODES, Voters};
 use netlab::{Agent, Kind, Network, RunDirectory, Usage};
 
-/// The pause between a restart and the next crash. A voter of midge promises its leader that it helps no other node to
-/// lead for up to 1.5 s. A restarted voter has forgotten how long its promise lasts, so it assumes the full 1.5 s. If
-/// the leader crashed within this time, the next leader would have to wait until the 1.5 s are over.
+/// The pause between a restart and the next crash. After its start, a voter of midge helps no election for 1.5 s.
 const PAUSE: Duration = Duration::from_secs(5);
 
 struct Plan {

@@ -26,9 +26,7 @@ const CLIENTS: usize = 32;
 /// a dead node for 5 s.
 const TTL: Duration = Duration::from_secs(10);
 
-/// The pause after each fault. A voter of midge that restarts has forgotten what it promised to the last leader, so it
-/// assumes the longest promise, 3 s. A leader that is elected in these 3 s may have to wait for their end, and the next
-/// measurement would include this wait.
+/// The pause after each fault. After its start, a voter of midge helps no election for 1.5 s.
 const PAUSE: Duration = Duration::from_secs(5);
 
 struct Plan {

@@ -22,6 +22,10 @@ pub(super) const PPM_MAX: u64 = 100_000;
 /// `CLOCK_MONOTONIC_RAW`. Those are smaller, because the computer has not been up for that long.
 const UPTIME_NS: i64 = 50_000_000 * SECOND_NS;
 
+/// A clock that is wrong by more than this is slewed towards the true time. So two clocks differ by less than the time
+/// between the loss of a council and the next founding, as the council assumes.
+const OFFSET_MAX_NS: i64 = 3 * SECOND_NS;
+
 /// The true time: `CLOCK_MONOTONIC_RAW`, which no time service slews.
 pub(super) fn now_us() -> u64 {
     nanoseconds(ClockId::CLOCK_MONOTONIC_RAW) as u64 / 1_000
@@ -117,7 +121,10 @@ fn draw(random: &mut Random, from_ns: i64, seconds: i64, ppm_max: i64) -> Vec<Pi
             _ => (random.next() % (2 * ppm_max as u64 + 1)) as i64 - ppm_max,
         };
         let gained = (i128::from(length) * i128::from(ppm) / 1_000_000) as i64;
-        pieces.push(Piece { from_ns: began + length, ahead_ns: ahead_ns + gained, ppm: ppm_next });
+        let ahead_ns = ahead_ns + gained;
+        let is_far_off = ahead_ns.abs() > OFFSET_MAX_NS;
+        let ppm = if is_far_off { -ahead_ns.signum() * ppm_next.abs() } else { ppm_next };
+        pieces.push(Piece { from_ns: began + length, ahead_ns, ppm });
     }
     pieces
 }

@@ -16,6 +16,8 @@ pub(super) enum Change {
     Forgets(usize),
     /// The leader lists these voters.
     Votes(Voters),
+    /// Whether the claim store answers at once, from this event on.
+    StoreWorks(bool),
 }
 
 /// The kinds of violations.
@@ -90,14 +92,14 @@ fn stale_answer(claims: &[Claim], answers: &[Yes], before_us: u64) -> Option<Vio
 }
 
 /// Returns the start and the end of the longest time without a leader. Time counts only while a majority of the voters
-/// [serves](Change::Serves). Claims and changes must be sorted by time.
+/// [serves](Change::Serves), and the claim store works. Claims and changes must be sorted by time.
 pub(super) fn longest_time_without_leader(
     claims: &[Claim],
     changes: &[(u64, Change)],
     end_us: u64,
 ) -> (u64, u64) {
     let mut serves = Vec::new();
-    let mut voters = Voters::default();
+    let (mut voters, mut store_works) = (Voters::default(), true);
     let (mut longest, mut able_since) = ((0, 0), None);
     // Finds the longest time without a leader from `since` to `until_us`, and stores it if it is longer than `longest`.
     // A majority of the voters served from `since` to `until_us`.
@@ -120,9 +122,10 @@ pub(super) fn longest_time_without_leader(
             Change::Serves(machine, false) => serves.retain(|other| other != machine),
             Change::Forgets(machine) => voters.live.retain(|other| other != machine),
             Change::Votes(now) => voters.clone_from(now),
+            Change::StoreWorks(works) => store_works = *works,
         }
         let able = voters.live.iter().filter(|voter| serves.contains(voter)).count();
-        let is_able = able > voters.all.len() / 2;
+        let is_able = store_works && able > voters.all.len() / 2;
         match (is_able, able_since) {
             (true, None) => able_since = Some(*at_us),
             (false, Some(_)) => find_gap(able_since.take(), *at_us),
@@ -180,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn time_without_a_leader_counts_only_while_a_majority_of_the_voters_serves() {
+    fn time_without_a_leader_counts_only_while_a_majority_of_the_voters_and_the_store_serve() {
         let voters = |machines: [usize; 3]| Voters {
             all: machines.map(|machine| (machine, String::new())).into(),
             live: machines.into(),
@@ -197,5 +200,7 @@ mod tests {
         changes.insert(3, (90, Change::Forgets(1)));
         changes.insert(4, (180, Change::Votes(voters([0, 1, 2]))));
         assert_eq!(longest_time_without_leader(&[FIRST, SECOND], &changes, 500), (20, 90));
+        changes.insert(3, (80, Change::StoreWorks(false)));
+        assert_eq!(longest_time_without_leader(&[FIRST, SECOND], &changes, 500), (20, 80));
     }
 }

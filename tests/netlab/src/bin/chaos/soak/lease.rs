@@ -13,8 +13,9 @@ use std::time::Duration;
 use super::machine::Equipment;
 use super::machines::Machines;
 use super::random::Random;
-use super::{PATIENCE, equip, ms, read_number, s};
+use super::{PATIENCE, equip, ms, s};
 use crate::cluster::{Cluster, Outcome};
+use crate::read_number;
 
 pub(crate) const FILE: &str = file!();
 

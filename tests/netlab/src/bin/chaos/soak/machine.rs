@@ -17,6 +17,7 @@ use nix::unistd::Pid;
 use super::clients::value;
 use super::clock::Clock;
 use super::random::Random;
+use crate::claim_store::ClaimStore;
 
 /// Compiles the library that slews the clocks of a process and stalls its disk. Returns the path of the library.
 pub(super) fn compile(directory: &Path) -> io::Result<PathBuf> {
@@ -55,6 +56,9 @@ pub(super) const JOBS: [Job; 3] = [
 /// The shortest time between two starts of `midge lead` or `midge lock` for the same job.
 const RESTART: Duration = Duration::from_millis(100);
 
+/// The claim lease is short, so that it can end within a single fault.
+const CLAIM_LEASE: &str = "--claim-lease=6000";
+
 /// What all machines have in common.
 #[derive(Clone)]
 pub(super) struct Equipment {
@@ -63,6 +67,8 @@ pub(super) struct Equipment {
     pub(super) program: PathBuf,
     /// Whether the machines run `midge lead` and `midge lock`.
     pub(super) has_jobs: bool,
+    /// Whether the cluster has a claim.
+    pub(super) has_claim: bool,
     /// The library that [`compile`] makes.
     pub(super) library: PathBuf,
     /// The greatest rate at which clocks are slewed, parts per million.
@@ -83,8 +89,8 @@ pub(super) struct Machine<'a> {
     job_lengths: Random,
     /// The addresses of all machines.
     seeds: Vec<Ipv4Addr>,
-    /// Whether the agent gets the option `--bootstrap` at each start.
-    founds: bool,
+    /// The options with which the agent may found a council. It gets them at each start.
+    founding: Vec<String>,
     agent: Option<Child>,
     /// For each job, the process of `midge lead` or `midge lock`, and when this process started.
     wrappers: [Option<(Child, Instant)>; JOBS.len()],
@@ -101,11 +107,27 @@ impl<'a> Machine<'a> {
     ) -> io::Result<Self> {
         fs::create_dir(&directory)?;
         let clock = Clock::new(&directory.join("clock"), random, seconds, equipment.ppm)?;
-        let founds = seeds[0] == node.address();
+        let founding = Vec::from_iter((seeds[0] == node.address()).then(|| "--bootstrap".into()));
         let (equipment, seeds) = (equipment.clone(), seeds.to_vec());
         let job_lengths = random.split();
         let (agent, wrappers) = (None, [const { None }; _]);
-        Ok(Self { node, equipment, directory, clock, job_lengths, seeds, founds, agent, wrappers })
+        Ok(Self {
+            node,
+            equipment,
+            directory,
+            clock,
+            job_lengths,
+            seeds,
+            founding,
+            agent,
+            wrappers,
+        })
+    }
+
+    /// From its next start on, the agent keeps the claim in this store.
+    pub(super) fn use_store(&mut self, store: &ClaimStore) -> io::Result<()> {
+        self.founding = vec![store.option()?, CLAIM_LEASE.into()];
+        Ok(())
     }
 
     pub(super) fn address(&self) -> Ipv4Addr {
@@ -132,9 +154,7 @@ impl<'a> Machine<'a> {
         for seed in self.seeds.iter().filter(|seed| **seed != own) {
             agent.args(["--join", &seed.to_string()]);
         }
-        if self.founds {
-            agent.arg("--bootstrap");
-        }
+        agent.args(&self.founding);
         if let Some(lease_ms) = self.equipment.lease_ms {
             agent.arg(format!("--lease={lease_ms}"));
         }

@@ -18,11 +18,12 @@ use super::clock::now_us;
 use super::judge::{Change, Kind, Violation, longest_time_without_leader, violation};
 use super::machine::{Equipment, JOBS, Machine, claims, runs};
 use super::random::Random;
+use crate::claim_store::{ClaimStore, Health};
 use crate::cluster::Outcome;
 
 /// The number of machines. Three of them vote.
 pub(super) const MACHINES: usize = 5;
-/// The machine whose agent always starts with `--bootstrap`.
+/// Without a claim, the agent of this machine always starts with `--bootstrap`.
 pub(super) const FOUNDER: usize = 0;
 
 /// When a machine learns of the council, it writes the council to its disk within this time. If the power of all
@@ -41,6 +42,8 @@ pub(super) enum Fault {
     SlowDisks,
     /// Some of the packets between all machines are lost.
     PacketLoss,
+    /// The claim store is slow or down.
+    Store,
 }
 
 impl fmt::Display for Fault {
@@ -53,6 +56,7 @@ impl fmt::Display for Fault {
             Self::DiskStalls => f.write_str("its disk stalls"),
             Self::SlowDisks => f.write_str("slow disks"),
             Self::PacketLoss => f.write_str("packets are lost"),
+            Self::Store => f.write_str("the claim store is slow or down"),
         }
     }
 }
@@ -60,6 +64,7 @@ impl fmt::Display for Fault {
 pub(super) struct Machines<'a> {
     network: &'a Network,
     machines: Vec<Machine<'a>>,
+    store: Option<ClaimStore>,
     clients: Clients,
     start_us: u64,
     /// The faults that have not ended. Each has the time of its end in microseconds, and its machine; [`MACHINES`]
@@ -100,11 +105,18 @@ impl<'a> Machines<'a> {
             let directory = directory.join(format!("machine{at}"));
             Machine::new(node, directory, equipment, &seeds, random, seconds)
         };
-        let machines: Vec<_> = nodes.iter().enumerate().map(machine).collect::<io::Result<_>>()?;
+        let mut machines: Vec<_> =
+            nodes.iter().enumerate().map(machine).collect::<io::Result<_>>()?;
+        let store = equipment.has_claim.then(|| ClaimStore::start(directory.join("store")));
+        let store = store.transpose()?;
+        if let Some(store) = &store {
+            machines.iter_mut().try_for_each(|machine| machine.use_store(store))?;
+        }
         let clients = Clients::start(machines.iter().map(Machine::socket).collect());
         let mut all = Self {
             network,
             machines,
+            store,
             clients,
             start_us: now_us(),
             lasting: Vec::new(),
@@ -120,6 +132,10 @@ impl<'a> Machines<'a> {
 
     fn log(&mut self, what: String) {
         self.story.push((Duration::from_micros(now_us() - self.start_us), what));
+    }
+
+    pub(super) fn has_claim(&self) -> bool {
+        self.store.is_some()
     }
 
     pub(super) fn has_fault(&self, machine: usize) -> bool {
@@ -231,6 +247,22 @@ impl<'a> Machines<'a> {
         self.begin_fault_everywhere(length, Fault::SlowDisks);
     }
 
+    pub(super) fn impair_store(&mut self, health: Health, length: Duration) {
+        self.set_store_health(health);
+        self.log(format!("the claim store is {health:.3?} for {length:.3?}"));
+        self.begin_fault_everywhere(length, Fault::Store);
+    }
+
+    fn set_store_health(&mut self, health: Health) {
+        self.store.iter().for_each(|store| store.set_health(health));
+        self.changes.push((now_us(), Change::StoreWorks(health == Health::Well)));
+    }
+
+    /// From its next start on, a machine uses another claim store than the cluster.
+    pub(super) fn misdirect(&mut self, machine: usize, store: &ClaimStore) -> io::Result<()> {
+        self.machines[machine].use_store(store)
+    }
+
     fn begin_fault_everywhere(&mut self, length: Duration, fault: Fault) {
         self.lasting.retain(|(_, _, other)| *other != fault);
         self.lasting.push((now_us() + length.as_micros() as u64, MACHINES, fault));
@@ -252,6 +284,10 @@ impl<'a> Machines<'a> {
                 return Ok(());
             }
             Fault::PacketLoss => return Ok(self.network.lose(0)?),
+            Fault::Store => {
+                self.set_store_health(Health::Well);
+                return Ok(());
+            }
         }
         self.log(format!("machine {machine}: a fault has ended"));
         self.update_serving(machine);

@@ -6,6 +6,9 @@
 //! - a founder that is replaced by a new machine
 //! - a power cut of all machines, which then return in any order
 //!
+//! A cluster with an odd seed has a claim. Its store is at times slow or down, and any of its machines may lose their
+//! disks, also all at once.
+//!
 //! ```text
 //! make chaos ONLY=soak SOAK_SECONDS=3600    for an hour instead of 10 minutes
 //! make chaos ONLY=soak SOAK_SEED=7          begins with the cluster of this seed
@@ -23,6 +26,7 @@ mod machine;
 mod machines;
 mod random;
 pub(crate) mod slow_disks;
+pub(crate) mod two_stores;
 
 use std::env;
 use std::fs;
@@ -34,14 +38,17 @@ use machine::Equipment;
 use machines::{FOUNDER, MACHINES, Machines, Verdict};
 use random::Random;
 
+use crate::claim_store::Health;
 use crate::cluster::{Cluster, Outcome};
+use crate::read_number;
 
 pub(crate) const FILE: &str = file!();
 
 /// After the last fault, all machines must know a leader with three live voters within this time.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// While a majority of the voters works and is connected, it may be without a leader for at most this long.
+/// While a majority of the voters works and is connected, and the claim store works, it may be without a leader for
+/// at most this long.
 const LEADERLESS_MAX: Duration = Duration::from_secs(30);
 
 /// If a cluster is without a leader for longer than this, the output lists the faults of that time.
@@ -76,13 +83,6 @@ const fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
 }
 
-/// Reads a number from an environment variable; `None` if the variable is not set.
-fn read_number(variable: &str) -> Outcome<Option<u64>> {
-    let Some(text) = env::var_os(variable) else { return Ok(None) };
-    let number = text.to_str().and_then(|text| text.parse().ok());
-    Ok(Some(number.ok_or_else(|| format!("{variable}: {} is no number", text.display()))?))
-}
-
 /// Reads the path of the agent from `SOAK_BIN`. Compiles `machine.c`, which slews the clocks of processes and stalls
 /// their disks.
 fn equip(cluster: &Cluster) -> Outcome<Equipment> {
@@ -95,6 +95,7 @@ fn equip(cluster: &Cluster) -> Outcome<Equipment> {
     Ok(Equipment {
         program,
         has_jobs: false,
+        has_claim: false,
         library,
         ppm,
         lease_ms: None,
@@ -124,11 +125,12 @@ pub(crate) fn job(log: &Path, length_ms: u64) {
 /// Runs one cluster after the other until the time is over.
 fn run_clusters(cluster: &Cluster, equipment: &Equipment, plan: Plan) -> Outcome {
     let length = read_number("SOAK_SECONDS")?.map_or(2 * plan.life, Duration::from_secs);
-    let first = read_number("SOAK_SEED")?.unwrap_or_else(clock::now_us);
+    let first = read_number("SOAK_SEED")?.unwrap_or_else(|| clock::now_us() | 1);
     let start = Instant::now();
     let (mut leaders, mut runs, mut longest) = (0, 0, Duration::ZERO);
     for seed in first.. {
-        let verdict = run_cluster(cluster, equipment, seed, plan)?;
+        let equipment = Equipment { has_claim: seed % 2 == 1, ..equipment.clone() };
+        let verdict = run_cluster(cluster, &equipment, seed, plan)?;
         let (from, until) = verdict.longest_leaderless;
         leaders += verdict.leaders;
         runs += verdict.runs;
@@ -230,7 +232,8 @@ fn storm(machines: &mut Machines, random: &mut Random, plan: &Plan) -> Outcome<(
         // Each round draws all numbers, even those that it does not use. So the numbers of later rounds do not depend
         // on what the agents do.
         let (any, hits_leader) = (random.below(MACHINES), random.one_in(2));
-        let (kind, direction) = (random.below(13), random.below(3));
+        let (kind, direction) =
+            (random.below(if machines.has_claim() { 16 } else { 13 }), random.below(3));
         let restarts_at_once = random.one_in(2);
         let short = random.between(ms(50), ms(1_500));
         let long = random.between(ms(1_500), plan.fault / 2);
@@ -248,22 +251,34 @@ fn storm(machines: &mut Machines, random: &mut Random, plan: &Plan) -> Outcome<(
             6..8 => machines.stall_disk(machine, stall),
             8 => machines.slow_disks(sync, 2 * long),
             9..12 if !machines.has_cut_links() => {
-                // Direction 0 cuts all links of the machine, 1 only those to it, and 2 only those from it.
-                let mut links = Vec::new();
-                for other in (0..MACHINES).filter(|other| *other != machine) {
-                    links.extend((direction != 1).then_some((machine, other)));
-                    links.extend((direction != 2).then_some((other, machine)));
-                }
-                machines.cut_links(machine, links, long)?;
+                machines.cut_links(machine, links_of(machine, direction), long)?;
             }
-            _ => machines.lose_packets(5, long)?,
+            9..13 => machines.lose_packets(5, long)?,
+            13 => {
+                machines.cut_power(machine, long)?;
+                machines.replace(machine)?;
+            }
+            _ => {
+                let health = [Health::Down, Health::Slow(sync), Health::Late(long)][direction];
+                machines.impair_store(health, stall);
+            }
         }
     }
     Ok(())
 }
 
-/// Replaces the machine that founded the council with one that has an empty disk. The new machine also starts with
-/// `--bootstrap`, but must not found a second council. It starts within the time `back`.
+/// Returns all links of a machine if `direction` is 0, those to it if it is 1, and those from it if it is 2.
+fn links_of(machine: usize, direction: usize) -> Vec<(usize, usize)> {
+    let mut links = Vec::new();
+    for other in (0..MACHINES).filter(|other| *other != machine) {
+        links.extend((direction != 1).then_some((machine, other)));
+        links.extend((direction != 2).then_some((other, machine)));
+    }
+    links
+}
+
+/// Replaces the machine that may found a council with one that has an empty disk. The new machine has the same
+/// options, but must not found a second council. It starts within the time `back`.
 fn replace_founder(machines: &mut Machines, random: &mut Random, back: Duration) -> Outcome<()> {
     machines.cut_power(FOUNDER, random.between(ms(0), back))?;
     machines.replace(FOUNDER)?;
@@ -272,18 +287,20 @@ fn replace_founder(machines: &mut Machines, random: &mut Random, back: Duration)
 }
 
 /// Cuts the power of all machines, which return within the time `back`. In half of the cases, the voters return last;
-/// otherwise, the order is random. Whatever the order, one machine returns with an empty disk in half of the cases.
+/// otherwise, the order is random. Whatever the order, one machine returns with an empty disk in half of the cases. With
+/// a claim, any number of them does.
 fn black_out(machines: &mut Machines, random: &mut Random, back: Duration) -> Outcome<()> {
     let (voters, voters_last) = (machines.voters(), random.one_in(2));
-    let loses_disk = random.one_in(2).then(|| random.below(MACHINES));
+    let first_lost = random.below(MACHINES);
+    let lost_disks = random.below(if machines.has_claim() { MACHINES + 1 } else { 2 });
     for machine in 0..MACHINES {
         let (soon, late) = (random.between(ms(0), back / 3), random.between(back / 3, back));
         let is_late = random.one_in(3);
         let is_late = if voters_last { voters.contains(&machine) } else { is_late };
         machines.cut_power(machine, if is_late { late } else { soon })?;
     }
-    if let Some(machine) = loses_disk {
-        machines.replace(machine)?;
+    for turn in 0..lost_disks {
+        machines.replace((first_lost + turn) % MACHINES)?;
     }
     Ok(())
 }

@@ -9,6 +9,7 @@ use super::random::Random;
 use super::{PATIENCE, equip, ms, s};
 use crate::cluster::{Cluster, Outcome};
 use crate::late::Late;
+use crate::read_runs;
 use crate::scenarios::seconds;
 
 pub(crate) const FILE: &str = file!();
@@ -17,11 +18,11 @@ pub(crate) const FILE: &str = file!();
 const SYNC: Duration = s(2);
 
 /// Another node must lead within this time after the leader was killed.
-const TARGET: Duration = s(10);
+const TARGET: Duration = s(7);
 
 pub(crate) fn slow_disks(cluster: &mut Cluster, quick: bool) -> Outcome {
     let equipment = equip(cluster)?;
-    let runs = if quick { 1 } else { 12 };
+    let runs = read_runs(if quick { 1 } else { 12 })?;
     let times = (1..=runs).map(|seed| kill_leader(cluster, &equipment, seed));
     let mut times = times.collect::<Outcome<Vec<_>>>()?;
     times.sort();
