@@ -24,7 +24,7 @@ pub(crate) const FILE: &str = file!();
 const HOSTS: usize = 5;
 
 /// The pause after each restart in [`failover`]. After its start, a voter helps no election for this time.
-const PROMISE: Duration = Constants::DEFAULT.promise();
+const PROMISE: Duration = Duration::from_millis(Constants::DEFAULT.promise_ms as u64);
 
 /// The limits for the time from the crash of a leader to the next leader: first for the median, then for the longest
 /// time. In this time, the lease of the killed leader ends, and another node is elected.
@@ -178,8 +178,7 @@ fn start_council(cluster: &mut Cluster, size: usize) -> Outcome<Clocks> {
     let hosts = cluster.network.hosts().len();
     let segments = (0..hosts).map(|host| PathBuf::from(cluster.path(&format!("shm{host}"))));
     let clocks = Clocks::start(&segments.collect::<Vec<_>>());
-    cluster.extra_arguments =
-        ["--log=debug", "--on-term=leave", "--eligible-after=3000"].map(String::from).into();
+    cluster.extra_arguments = ["--log=debug", "--on-term=leave"].map(String::from).into();
     cluster.extra_arguments.push(format!("--clockbound={}", cluster.path("shm#")));
     cluster.extra_arguments.push(format!("--state-dir={}", cluster.path("state#")));
     cluster.extra_arguments.push("--bootstrap".into());
