@@ -239,6 +239,8 @@ impl Announcements {
             kernel.join(now, told.council, &word.state);
             self.run(kernel, swim, now);
         }
+        // The sender belongs to this council now, whatever it has said before.
+        self.other = self.other.filter(|(_, member)| *member != from);
         match &told.word {
             Some(word) if word.order() >= self.word.order() => {
                 // Without a leader, a node that has no vote leaves its disk alone: see rule 11.
