@@ -163,16 +163,15 @@ impl<const N: usize> Api<'_, N> {
         // `cursor.at` has the time of the request. This time and the present one are rounded down to milliseconds, so
         // 1 ms more may have passed.
         let ago_ms = self.now_ms().wrapping_sub(cursor.at as u32).saturating_add(1);
-        let mut left_ms = (span.as_millis() as u32).saturating_sub(ago_ms);
-        if cursor.mask != self.true_time.disruptions() as u8 {
-            // There was a disruption after the request, such as a pause of the machine. The clocks may have stood
-            // still, so the confirmed time may already be over.
-            left_ms = 0;
+        // After a disruption, such as a pause of the machine, the confirmed time may be over although no clock shows it.
+        let is_disrupted = cursor.mask != self.true_time.disruptions() as u8;
+        let left_ms =
+            if is_disrupted { 0 } else { (span.as_millis() as u32).saturating_sub(ago_ms) };
+        let is_late = left_ms == 0 && answer.is_some_and(|(it, _)| it.outcome.is_ok());
+        if (is_disrupted || is_late) && cursor.kind == FIRST {
+            return self.ask_for_confirmation(request, SECOND, content, reply);
         }
         let claim = match answer {
-            Some((Answered { outcome: Ok(()), .. }, _)) if left_ms == 0 && cursor.kind == FIRST => {
-                return self.ask_for_confirmation(request, SECOND, content, reply);
-            }
             Some((Answered { outcome: Ok(()), term, .. }, by)) if left_ms > 0 => {
                 let until = self.now + Duration::from_millis(left_ms.into());
                 reply.set_basis(Basis { kind: self.led_by_another(), until });

@@ -183,7 +183,7 @@ fn clock_says_that_its_bound_is_too_large_for_leases() {
         (&json!("synchronized"), &json!("monotonic"))
     );
     for path in ["/v1/clock", "/v1/status"] {
-        let expected = "rest on a drift of 500 ppm at most; leases use true time only if its bound is 500 ms or less";
+        let expected = "rest on a drift of 500 ppm at most; leases use true time only if its bound is 250 ms or less";
         assert_eq!(value(&world.text(path), "leases"), expected);
     }
 }

@@ -26,7 +26,7 @@ pub(super) fn started(count: usize) -> Cluster {
             tags,
             id: id(at),
             // The founder of a council takes the first fencing token from its clock. With the epoch 0, the founder does
-            // not know the time, so the token is 1.
+            // not know the time, so the first leader has the token 2.
             epoch: 0,
             ..Config::new(&name, address(at))
         };

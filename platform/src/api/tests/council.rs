@@ -57,7 +57,7 @@ fn status_names_the_leader_or_the_missing_voters() {
     let mut council = world.request_json("GET /v1/status").1["council"].take();
     let left_ms = council["lease_left_ms"].take();
     assert!((1..1_000).contains(&left_ms.as_u64().unwrap()), "{left_ms} ms of the lease left");
-    let expected = json!({"leader": "10.0.0.1:6434", "valid": "yes", "token": 1, "voters": 3,
+    let expected = json!({"leader": "10.0.0.1:6434", "valid": "yes", "token": 2, "voters": 3,
         "leases": "monotonic", "lease_left_ms": null, "known_ms": world.now.as_micros() / 1_000,
         "awaits_disk": false, "awaits_clock": false, "awaits_replacement": false, "other_council": null});
     assert_eq!(council, expected);
@@ -78,7 +78,9 @@ fn status_names_the_leader_or_the_missing_voters() {
     world.keep_first(1);
     world.run_ms(60_000);
     let said = line(world.text("/v1/status"));
-    for part in ["no leader: voters: 3, live: 1", "node-1 failed ", "node-2 failed ", "recover --plan"] {
+    for part in
+        ["no leader: voters: 3, live: 1", "node-1 failed ", "node-2 failed ", "recover --plan"]
+    {
         assert!(said.contains(part), "{said}");
     }
     assert_eq!(world.request_json("GET /v1/leader").1["trouble"], said);
@@ -89,24 +91,27 @@ fn status_names_the_leader_or_the_missing_voters() {
 
 /// Two nodes have founded a council each before they meet.
 #[test]
-fn member_of_another_council_is_named_for_a_minute() {
+fn member_of_another_council_is_named_until_it_has_joined_this_one() {
     let mut cluster = started(2);
     for node in &mut cluster.nodes {
         node.drop_seed(address(0));
         node.found(START, Constants::DEFAULT).unwrap();
     }
     // The older council comes first.
-    cluster.nodes[1].handle_unix_time(START, 100_000);
+    cluster.nodes[1].handle_unix_time(START, 1_800_000_000_000);
     let mut world = world(cluster);
     world.run_ms_without_network(12_000);
     assert!(world.leads(0) && world.leads(1));
     world.app.nodes[1].join(world.now, address(0)).unwrap();
-    world.run_ms(10_000);
+    assert!((0..500).any(|_| {
+        world.run_ms(20);
+        world.app.nodes[0].other_council(world.now).is_some()
+    }));
     let text = world.text("/v1/status");
     assert!(text.contains("node-1 follows the leader of another council"), "{text}");
     assert_eq!(world.request_json("GET /v1/status").1["council"]["other_council"], "10.0.0.2:6434");
     assert!(world.text_with_status("/metrics", 200).contains("\nmidge_other_council 1\n"));
-    world.run_ms(60_000);
+    world.run_ms(5_000);
     assert!(world.leads(0) && !world.leads(1));
     assert_eq!(world.request_json("GET /v1/status").1["council"]["other_council"], Value::Null);
     assert!(world.text_with_status("/metrics", 200).contains("\nmidge_other_council 0\n"));
@@ -161,6 +166,9 @@ fn lease_with_a_bounded_clock_has_two_guarantees() {
     let mut world = founded(1, 0);
     world.app.time = source.time();
     world.request_json("GET /v1/clock");
+    // The next heartbeat gives the lease an end in true time.
+    world.app.nodes[0].handle_clock(world.now, world.app.time.window());
+    world.run_ms(300);
     let text = world.text("/v1/status");
     let lines = "\ncouncil      node-0 leads for certain; voters: 1, not fault tolerant\n\
                  guarantee    by true time, and by the drift of clocks: one is enough\n";
@@ -213,7 +221,7 @@ fn metrics_show_the_leader_and_the_voters() {
     for line in [
         "midge_leads 1",
         "midge_leader_known 1",
-        "midge_term 1",
+        "midge_term 2",
         "midge_voters 3",
         "midge_live_voters 3",
     ] {
@@ -242,7 +250,7 @@ fn restarted_member_without_a_vote_remembers_that_there_was_a_leader() {
     assert_eq!(voters(&cluster), 1);
     let text = world(cluster).text_with_status("/metrics", 200);
     assert!(
-        text.contains("\nmidge_term 1\n") && text.contains("\nmidge_leader_known 0\n"),
+        text.contains("\nmidge_term 2\n") && text.contains("\nmidge_leader_known 0\n"),
         "{text}"
     );
 }

@@ -92,10 +92,10 @@ fn wrong_key_is_named_as_the_cause_of_silence() {
 /// Three voters with a claim. The first one leads.
 fn with_claim() -> World<Cluster> {
     let mut cluster = started(3);
-    for node in &mut cluster.nodes {
-        node.found_by_claim(START, Constants::DEFAULT).unwrap();
+    for at in 0..3 {
+        cluster.nodes[at].found_by_claim(cluster.now, Constants::DEFAULT).unwrap();
+        cluster.run(Duration::from_secs(5));
     }
-    cluster.run(Duration::from_secs(12));
     let world = world(cluster);
     assert!(world.leads(0));
     world

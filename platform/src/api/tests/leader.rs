@@ -14,13 +14,13 @@ fn leader_with_a_valid_lease_says_that_it_leads() {
     let until = answer["valid_until"].as_u64().unwrap();
     assert!((before..=os::unix_ms()).contains(&until), "the time of the answer: {answer}");
     let expected = json!({"leader": "10.0.0.1:6434", "name": "node-0", "tags": {"port": "5432"},
-        "term": 1, "token": 1, "valid": "yes", "valid_until": until, "disruptions": 0, "self": true,
+        "term": 2, "token": 2, "valid": "yes", "valid_until": until, "disruptions": 0, "self": true,
         "trouble": null});
     assert_eq!((status, answer), (200, expected));
     let text = world.text("/v1/leader");
     assert_eq!(
         text,
-        "leader       10.0.0.1:6434\nname         node-0\nvalid        yes\ntoken        1\n\
+        "leader       10.0.0.1:6434\nname         node-0\nvalid        yes\ntoken        2\n\
          trouble      -\n"
     );
 }
@@ -63,7 +63,7 @@ fn node_that_does_not_lead_knows_the_leader_from_gossip_and_can_ask_it() {
         "{text}"
     );
     let (_, answer) = world.request_json("GET /v1/leader");
-    let hint = json!({"leader": "10.0.0.2:6434", "name": "node-1", "tags": {}, "term": 1, "token": 1,
+    let hint = json!({"leader": "10.0.0.2:6434", "name": "node-1", "tags": {}, "term": 2, "token": 2,
         "valid": "unknown", "valid_until": null, "disruptions": 0, "self": false, "trouble": null});
     assert_eq!(answer, hint);
     for (query, most_ms) in [("confirm=1", 100), ("confirm&for=500", 500)] {
@@ -216,7 +216,7 @@ fn check_disruption(endpoint: &str) {
     world.run_ms(4_500);
     let (_, answer) = world.request_json("GET /v1/leader");
     assert_eq!(answer["valid"], "yes");
-    assert!(answer["token"].as_u64() > Some(1), "a new term: {answer}");
+    assert!(answer["token"].as_u64() > Some(2), "a new term: {answer}");
 }
 
 #[test]

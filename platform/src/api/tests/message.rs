@@ -80,7 +80,7 @@ fn leader_answers_a_message() {
             assert_eq!(answer.body, [text, message].concat());
             assert_eq!(answer.header("Content-Type"), Some("application/octet-stream"));
             assert_eq!(answer.header("Midge-From"), Some(&*address(leader).to_string()));
-            assert_eq!(answer.header("Midge-Token"), Some("1"));
+            assert_eq!(answer.header("Midge-Token"), Some("2"));
         }
         assert_eq!(world.app.messages[0].stats.answers, 3);
     }

@@ -12,7 +12,7 @@ fn voters_are_listed_with_their_state() {
     let (_, mut answer) = world.request_json("GET /v1/voters");
     let voters = answer["voters"].take();
     assert_eq!(answer["cluster"].as_str().map(str::len), Some(16));
-    assert_eq!((&answer["generation"], &answer["term"]), (&0.into(), &1.into()));
+    assert_eq!((&answer["generation"], &answer["term"]), (&0.into(), &2.into()));
     assert_eq!(answer["fault_tolerant"], true);
     let voters = voters.as_array().unwrap();
     assert_eq!(voters.len(), 3);
@@ -33,11 +33,11 @@ fn voters_are_listed_with_their_state() {
     let text = world.text("/v1/voters");
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines.len(), 6, "{text}");
-    let own = "node-0              10.0.0.1:6434         alive   leader  self        1.";
+    let own = "node-0              10.0.0.1:6434         alive   leader  self        2.";
     assert!(lines[1..4].iter().any(|line| line.starts_with(own)), "{text}");
     assert_eq!(lines[4], "node-0 leads for certain; voters: 3");
-    assert!(lines[5].starts_with("term 1, generation 0, cluster "), "{text}");
-    assert!(lines[5].contains(", accepted here 1."), "{text}");
+    assert!(lines[5].starts_with("term 2, generation 0, cluster "), "{text}");
+    assert!(lines[5].contains(", accepted here 2."), "{text}");
 }
 
 fn assert_tolerance(world: &mut World<Cluster>, voters: &str, is_tolerant: bool) {
@@ -70,11 +70,7 @@ fn leader_names_a_follower_whose_disk_has_failed() {
     world.app.hanging_disks = vec![2];
     assert_eq!(world.request_json("POST /v1/config?voters=3").0, 200);
     world.run_ms(5_000);
-    assert_tolerance(
-        &mut world,
-        "3, not fault tolerant; node-2 is not ready",
-        false,
-    );
+    assert_tolerance(&mut world, "3, not fault tolerant; node-2 is not ready", false);
 }
 
 /// The operator follows "One voter is lost for good" in `docs/operations.md`.
@@ -275,7 +271,7 @@ fn last_voter_recovers_the_council_by_force() {
     assert!(!world.trouble().contains("see midge status"), "{}", world.trouble());
     world.run_ms(600);
     let (_, answer) = world.request_json("GET /v1/leader");
-    assert!(answer["valid"] == "yes" && answer["token"].as_u64() > Some(1), "{answer}");
+    assert!(answer["valid"] == "yes" && answer["token"].as_u64() > Some(2), "{answer}");
     assert_eq!(world.request_json("GET /v1/voters").1["generation"], 1);
 }
 
@@ -336,7 +332,10 @@ fn recovery_is_advised_without_a_majority_of_the_old_voters() {
     cluster.run(Duration::from_secs(20));
     let mut world = world(cluster);
     let why = world.trouble();
-    assert!(why.contains("10.0.0.3:6434 is unreachable") && why.contains("recover --plan"), "{why}");
+    assert!(
+        why.contains("10.0.0.3:6434 is unreachable") && why.contains("recover --plan"),
+        "{why}"
+    );
     assert_eq!(world.request_json("GET /v1/recover").1["possible"], true);
     assert_eq!(world.request_json("GET /v1/voters").1["fault_tolerant"], false);
 }
@@ -364,4 +363,3 @@ fn node_that_has_lost_its_vote_is_listed_without_one() {
     let row = "\nnode-0              10.0.0.1:6434         alive   no vote ";
     assert!(text.contains(row), "{text}");
 }
-

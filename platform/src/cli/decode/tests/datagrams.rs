@@ -88,18 +88,26 @@ fn messages_of_the_council_show_all_fields() {
         Report { mood: Mood::Leaves, is_able: true, standing: Standing::Job, has_window: true };
     for (body, what, fields) in [
         (Body::PreVote { version: VERSION }, "pre-vote", "version 7.3"),
-        (Body::PreVoted { is_granted: true, stored: VERSION }, "pre-voted", "granted yes, version 7.3"),
+        (
+            Body::PreVoted { is_granted: true, stored: VERSION },
+            "pre-voted",
+            "granted yes, version 7.3",
+        ),
         (Body::Vote { version: VERSION, is_transfer: true }, "vote", "transfer yes, version 7.3"),
         (Body::Voted { candidate: 2 }, "voted", "candidate 0000000000000002"),
         (
             Body::Append(append),
             "append",
-            &format!("{beat_text}, has_committed yes, leads yes, elects yes, dismisses stops, {state_text}"),
+            &format!(
+                "{beat_text}, has_committed yes, leads yes, elects yes, dismisses stops, {state_text}"
+            ),
         ),
         (
             Body::Ack(Ack { beat: Some(beat), stored: VERSION, report }),
             "ack",
-            &format!("{beat_text}, version 7.3, mood leaves, able yes, has_window yes, standing job"),
+            &format!(
+                "{beat_text}, version 7.3, mood leaves, able yes, has_window yes, standing job"
+            ),
         ),
     ] {
         let message = Section::Message(Message { council: COUNCIL, from: 1, term: TERM, body });
@@ -128,12 +136,21 @@ fn announcements_and_requests_of_the_council_show_all_fields() {
             Section::Intent(Intent { is_answer: false, founder: 1, list: 2 }),
             "intent, founder 0000000000000001, list 0000000000000002",
         ),
-        (ask(LeaderRequest::Confirm { for_ms: 9 }), "confirm, for_ms 9, token 01020304, version 7.3"),
-        (ask(LeaderRequest::Transfer { to: 2 }), "transfer, to 0000000000000002, token 01020304, version 7.3"),
+        (
+            ask(LeaderRequest::Confirm { for_ms: 9 }),
+            "confirm, for_ms 9, token 01020304, version 7.3",
+        ),
+        (
+            ask(LeaderRequest::Transfer { to: 2 }),
+            "transfer, to 0000000000000002, token 01020304, version 7.3",
+        ),
         (ask(LeaderRequest::Change(changes)), "change, voters 5, token 01020304, version 7.3"),
         (
             Section::Answered(Answered { token, outcome, term: TERM, constants }),
-            &format!("answered, token 01020304, refused {}, term 7, {CONSTANTS_TEXT}", ChangeError::Busy),
+            &format!(
+                "answered, token 01020304, refused {}, term 7, {CONSTANTS_TEXT}",
+                ChangeError::Busy
+            ),
         ),
     ] {
         assert_eq!(explained(&section), text);
