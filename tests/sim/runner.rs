@@ -6,7 +6,8 @@
 //! - `SIM_FIRST_SEED`: the first seed (default 1)
 //! - `SIM_NODES`: the number of nodes in each run
 //! - `SIM_SCENARIO`, `SIM_SEED`: the run that [`replay`] repeats
-//! - `SIM_TRACE`: what a run prints after a violation: with `1` the end of its trace, with `all` the whole trace
+//! - `SIM_TRACE`: what a run prints after a violation: with `1` the end of its trace, with `all` the whole trace, and
+//!   with `story` only the faults and the changes of the council
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -15,7 +16,8 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::harness::judge::Coverage;
+use midge::council::Rule;
+
 use crate::harness::view::Totals;
 use crate::harness::{Violation, World};
 
@@ -24,6 +26,14 @@ use crate::harness::{Violation, World};
 pub(crate) struct Params {
     pub(crate) seed: u64,
     pub(crate) nodes: usize,
+    /// The rule of the council that all nodes break.
+    pub(crate) mutant: Option<Rule>,
+}
+
+impl Params {
+    pub(crate) const fn new(seed: u64, nodes: usize) -> Self {
+        Self { seed, nodes, mutant: None }
+    }
 }
 
 /// The results of a run.
@@ -93,13 +103,6 @@ impl Results {
         if out.is_empty() { format!("{runs} runs") } else { format!("{out}; {runs} runs") }
     }
 
-    /// How often each kind of event happened in the councils of all runs.
-    pub(crate) fn coverage(&self) -> Coverage {
-        let mut sum = Coverage::default();
-        self.reports.iter().for_each(|report| sum.add(&report.totals.council));
-        sum
-    }
-
     /// Adds up a counter over all runs. `of` chooses the counter.
     pub(crate) fn sum(&self, of: impl Fn(&Totals) -> u64) -> u64 {
         self.reports.iter().map(|report| of(&report.totals)).sum()
@@ -141,7 +144,7 @@ pub(crate) fn check(scenario: &Scenario) -> Results {
             if seed >= first + seeds || failure.lock().expect("no worker panics").is_some() {
                 break;
             }
-            match run_one(scenario, Params { seed, nodes }) {
+            match run_one(scenario, Params::new(seed, nodes)) {
                 Ok(report) => {
                     let mut reports = reports.lock().expect("no worker panics");
                     reports.insert(seed, report);
@@ -162,7 +165,7 @@ pub(crate) fn check(scenario: &Scenario) -> Results {
         }
     });
     if let Some((seed, violation)) = failure.into_inner().expect("no worker panics") {
-        panic!("{}", explain(scenario, Params { seed, nodes }, &violation));
+        panic!("{}", explain(scenario, Params::new(seed, nodes), &violation));
     }
     let reports: Vec<Report> =
         reports.into_inner().expect("no worker panics").into_values().collect();
@@ -205,15 +208,15 @@ fn show(scenario: &Scenario, done: usize, seeds: u64, last: &Mutex<Instant>) {
 
 /// Describes a violation, and how to replay it. If a smaller cluster also fails with this seed, the text says so.
 fn explain(scenario: &Scenario, params: Params, violation: &Violation) -> String {
-    let Params { seed, nodes } = params;
+    let Params { seed, nodes, .. } = params;
     let name = scenario.name;
     let mut text = format!(
         "{name}, seed {seed}: {violation}\nreplay: SIM_SCENARIO={name} SIM_SEED={seed} \
-         SIM_NODES={nodes} SIM_TRACE=1 cargo test --profile sim --test sim replay -- --nocapture"
+         SIM_NODES={nodes} SIM_TRACE=1 cargo test --profile sim --features mutants --test sim replay_gives -- --nocapture"
     );
     let smaller = [5, 8, 13, 20, 30].into_iter().filter(|&fewer| fewer < nodes);
     for fewer in smaller {
-        if let Err(small) = run_one(scenario, Params { seed, nodes: fewer }) {
+        if let Err(small) = run_one(scenario, Params::new(seed, fewer)) {
             let small = small.0.lines().next().unwrap_or_default();
             text += &format!("\nwith SIM_NODES={fewer} instead: {small}");
             break;
@@ -230,12 +233,6 @@ fn print_results(name: &str, nodes: usize, results: &Results, real_s: f64) {
         let (median, p95) = (results.quantile(figure, 0.5), results.quantile(figure, 0.95));
         let worst = values.last().copied().unwrap_or(0);
         println!("  {figure:<28} median {median:>8}  p95 {p95:>8}  worst {worst:>8}");
-    }
-    let coverage = results.coverage().named();
-    if coverage.iter().any(|(_, count)| *count > 0) {
-        let words: Vec<_> =
-            coverage.iter().map(|(name, count)| format!("{name} {count}")).collect();
-        println!("  the council: {}", words.join(", "));
     }
     let sum = |of: fn(&Totals) -> u64| results.sum(of);
     println!(
@@ -255,17 +252,17 @@ fn print_results(name: &str, nodes: usize, results: &Results, real_s: f64) {
     );
 }
 
-/// Runs one seed twice, and checks that both traces are equal. `SIM_SCENARIO` (default `council_faults`) and `SIM_SEED`
+/// Runs one seed twice, and checks that both traces are equal. `SIM_SCENARIO` (default `storm`) and `SIM_SEED`
 /// (default 1) choose the run.
 pub(crate) fn replay(scenarios: &[Scenario]) {
-    let name = std::env::var("SIM_SCENARIO").unwrap_or_else(|_| "council_faults".into());
+    let name = std::env::var("SIM_SCENARIO").unwrap_or_else(|_| "storm".into());
     let scenario = scenarios
         .iter()
         .find(|scenario| scenario.name == name)
         .unwrap_or_else(|| panic!("SIM_SCENARIO={name} is none of {}", names(scenarios)));
     let seed = env_number("SIM_SEED").unwrap_or(1);
     let nodes = env_number("SIM_NODES").map_or(scenario.nodes, |nodes| nodes as usize);
-    let params = Params { seed, nodes };
+    let params = Params::new(seed, nodes);
     let run = || match run_one(scenario, params) {
         Ok(report) => report,
         Err(violation) => panic!("{name}, seed {seed}: {violation}"),

@@ -1,29 +1,37 @@
-//! Functions with which a scenario controls a council, and waits until it has a leader or all its voters.
+//! What an operator does with a council and sees of it. Most functions name a node by its host.
 
 use std::fmt::Write;
 
-use midge::council::{Constants, NOBODY, Voter, Voters};
-use midge::node::Validity;
-use midge::node::requests::Reply;
-use midge::node::requests::{LeaderRequest, Outcome};
-use midge::{Address, Instant};
+use midge::council::{Answered, LeaderRequest, Record, Reply, Voter, Voters};
+use midge::wire::Token;
+use midge::{Instant, Leadership};
 
 use super::process::{HostId, Process, ProcessId};
 use super::seat::CouncilNode;
 use super::world::{Violation, World};
 use super::{MS, Micros, SECOND};
 
-/// How long it may take until there is a leader after all faults have ended: two election timeouts of 2 s, and 3 s
-/// until the promises of the voters to the former leader are over.
-pub(crate) const LEADER_WITHIN: Micros = (2 * 2 + 3) * SECOND;
+/// Within this time, a founder leads, or the voters elect a leader.
+pub(crate) const LEADER_WITHIN: Micros = 7 * SECOND;
 
-/// How long it may take until failed voters are replaced. Their failure must be noticed, and the
-/// new voters must have been members for 30 s.
-pub(crate) const VOTERS_WITHIN: Micros = 60 * SECOND;
+/// Within this time, failed voters are replaced.
+pub(crate) const VOTERS_WITHIN: Micros = 30 * SECOND;
 
+/// Within this time, a node that stops or leaves has exited, whatever happens.
+pub(crate) const EXIT_WITHIN: Micros = 31 * SECOND;
+
+/// What an operator does.
 impl World {
-    /// Calls a function with the [`CouncilNode`] of a node, which gives access to the node's council. Returns `None` if
-    /// the node does not run.
+    /// The process on a host.
+    pub(crate) fn on(&self, host: HostId) -> ProcessId {
+        self.hosts[host].running[0]
+    }
+
+    pub(crate) fn runs(&self, host: HostId) -> bool {
+        !self.hosts[host].running.is_empty()
+    }
+
+    /// Calls a function of a node, and then does the work of its driver. Returns `None` if the node does not run.
     pub(crate) fn call<T>(
         &mut self,
         process: ProcessId,
@@ -36,190 +44,211 @@ impl World {
         Some(result)
     }
 
-    /// Lets a node found a council.
-    pub(crate) fn found(&mut self, process: ProcessId, constants: Constants) {
-        let founded = self.call(process, |node, now| node.found(now, constants));
-        assert_eq!(founded, Some(Ok(())), "the node must run and know no council");
+    /// SIGKILL, if a node runs on the host.
+    pub(crate) fn kill(&mut self, host: HostId) {
+        if self.runs(host) {
+            self.stop(self.on(host));
+        }
     }
 
-    /// Lets a node found a council together with the nodes on `hosts`. The node ignores this if it already knows a
-    /// council.
-    pub(crate) fn found_with(&mut self, process: ProcessId, hosts: &[HostId]) {
-        let list: Vec<Address> = hosts.iter().map(|&host| self.address(host)).collect();
-        self.call(process, |node, now| node.found_with(now, &list, Constants::DEFAULT));
-    }
-
-    /// Stops a node before a restart. If the node leads, it first transfers its leadership. It stays a voter. The
-    /// scenario has to start the node again.
-    pub(crate) fn stop_and_return(&mut self, process: ProcessId) {
+    /// SIGTERM. With `leaves`, the node has `--on-term leave`.
+    pub(crate) fn terminate(&mut self, host: HostId, leaves: bool) {
+        let process = self.on(host);
+        if leaves {
+            return self.leave(process);
+        }
+        self.note(host, format_args!("is told to stop"));
         self.processes[process].stopping = true;
         self.call(process, |node, now| node.stop(now));
     }
 
-    /// Tells a node that its machine was paused, cloned or restored. A node without a disk gets a
-    /// new id.
-    pub(crate) fn disrupt(&mut self, process: ProcessId) {
-        self.judge.coverage.disruptions += 1;
-        let host = self.processes[process].host;
-        let fresh_id = self.hosts[host].disk.kept.is_none().then(|| self.rng.next() | 1);
-        let now = self.read_clocks(process);
-        if let Some(node) = &mut self.processes[process].node {
-            node.handle_disruption(now, fresh_id);
-        }
-        self.run_driver(process, None);
+    /// Kills the node on a host if there is one, and starts it as it was started last.
+    pub(crate) fn restart(&mut self, host: HostId) {
+        self.kill(host);
+        let start = self.hosts[host].start.clone();
+        self.start(host, &start);
     }
 
-    /// Asks a leader to transfer its leadership to any successor. If the leader agrees, it first checks the disks.
-    pub(crate) fn transfer(&mut self, process: ProcessId) {
-        let answer = self.call(process, |node, now| {
-            let token = node.ask(now, LeaderRequest::Transfer { to: NOBODY })?;
-            Some(node.reply(now, token))
-        });
-        let agrees = answer.flatten().is_some_and(|reply| match reply {
-            Reply::Answered(answer, _) => answer.outcome == Outcome::Done,
-            reply => reply != Reply::Unanswered,
-        });
-        self.judge.coverage.transfers += u64::from(agrees);
+    /// Sends a request to the leader from a host.
+    pub(crate) fn ask(&mut self, host: HostId, request: LeaderRequest) -> Option<Token> {
+        self.note(host, format_args!("asks for {request:?}"));
+        self.call(self.on(host), |node, now| node.ask(now, request)).flatten()
     }
 
-    /// Like [`transfer`](Self::transfer), and runs until that node has stopped leading.
-    pub(crate) fn await_transfer(&mut self, process: ProcessId) -> Result<(), Violation> {
-        self.transfer(process);
-        let deadline = self.now + SECOND;
-        while self.leader() == Some(process) {
-            if self.now > deadline {
-                return Err(self.council_violation("the leader does not transfer its leadership"));
+    /// Runs until a request has ended; `None` = it has no answer.
+    pub(crate) fn await_reply(
+        &mut self,
+        host: HostId,
+        token: Option<Token>,
+    ) -> Result<Option<Answered>, Violation> {
+        let token = token.ok_or_else(|| self.council_violation("no room for a request"))?;
+        loop {
+            match self.call(self.on(host), |node, now| node.reply(now, token)) {
+                Some(Reply::Pending(_)) => self.run_for(MS)?,
+                Some(Reply::Answered(answer, _)) => return Ok(Some(answer)),
+                Some(Reply::Unanswered) | None => return Ok(None),
             }
-            self.run_for(MS / 10)?;
-        }
-        Ok(())
-    }
-
-    /// Starts a forced recovery on this node. Returns whether the node accepts it.
-    pub(crate) fn recover(&mut self, process: ProcessId) -> bool {
-        // The judge checks the number of councils during the call. So the new council must be allowed before the call.
-        self.judge.coverage.allowed_councils += 1;
-        let recovered = self.call(process, |node, now| node.recover(now)) == Some(Ok(()));
-        self.judge.coverage.allowed_councils -= u64::from(!recovered);
-        recovered
-    }
-
-    /// Replaces the disk of a host with an empty one.
-    pub(crate) fn replace_disk(&mut self, host: HostId) {
-        if let Some(equipment) = self.rules.council {
-            self.hosts[host].disk = equipment.disk(host);
         }
     }
 
-    /// Takes the right to vote from a stopped node, as if the node came back at a new address. The record on
-    /// its disk gets a new node id. A node without a disk has no record, so it loses this right whenever it stops.
-    pub(crate) fn lose_right_to_vote(&mut self, host: HostId) {
-        let id = self.rng.next() | 1;
-        if let Some(kept) = &mut self.hosts[host].disk.kept {
-            *kept = kept.take().and_then(|record| record.without_vote(id));
-        }
+    /// Sends a request, and runs until it has ended.
+    pub(crate) fn request(
+        &mut self,
+        host: HostId,
+        request: LeaderRequest,
+    ) -> Result<Option<Answered>, Violation> {
+        let token = self.ask(host, request);
+        self.await_reply(host, token)
     }
 
-    /// The healthy node that has a valid lease by its own clocks.
-    pub(crate) fn leader(&mut self) -> Option<ProcessId> {
-        self.leader_even_if_leaving().filter(|process| self.processes[*process].is_healthy())
+    /// Lets no datagram pass between these hosts and the others, until [`heal`](Self::heal).
+    pub(crate) fn cut_off(&mut self, hosts: &[HostId]) {
+        (0..self.hosts.len()).for_each(|it| self.net.set_group(it, hosts.contains(&it).into()));
+        self.net.split(0, 1);
+    }
+}
+
+/// What an operator sees.
+impl World {
+    /// The node on a host.
+    pub(crate) fn node(&self, host: HostId) -> &dyn CouncilNode {
+        self.processes[self.on(host)].node.as_ref().expect("the process runs").seat()
     }
 
-    /// The node that has a valid lease and is not paused, even if it is leaving.
-    pub(crate) fn leader_even_if_leaving(&mut self) -> Option<ProcessId> {
-        let elected = self.judge.elected().to_vec();
-        elected.into_iter().find(|&process| {
-            let (now, window) = (self.clock(process), self.window(process));
-            let entry = &self.processes[process];
-            let leadership = entry.node.as_ref().map(|node| node.seat().leader(now, window));
-            let leads = leadership.is_some_and(|it| matches!(it.valid, Validity::Yes(_)));
-            leads && !entry.paused
-        })
+    /// The monotonic clock of the node on a host.
+    pub(crate) fn clock_on(&self, host: HostId) -> Instant {
+        self.clock(self.on(host))
     }
 
-    /// The hosts of the voters, according to the replicated state of this node.
-    pub(crate) fn voters(&self, process: ProcessId) -> Vec<HostId> {
-        let Some(node) = &self.processes[process].node else { return Vec::new() };
-        let configuration = &node.seat().council().record().state.configuration;
-        configuration.voters().filter_map(|voter| self.host_of(voter.address)).collect()
+    /// The hosts of the healthy nodes.
+    pub(crate) fn healthy_hosts(&self) -> Vec<HostId> {
+        let is_healthy = |it: &ProcessId| self.processes[*it].is_healthy();
+        (0..self.hosts.len()).filter(|it| self.hosts[*it].running.iter().any(is_healthy)).collect()
     }
 
-    /// Whether the council is complete: all healthy nodes know its leader, all voters are healthy, and there are
-    /// enough voters for a cluster of this size.
-    pub(crate) fn is_council_complete(&mut self) -> bool {
+    fn leadership(&self, process: ProcessId) -> Option<Leadership> {
+        let now = self.most_permissive(process);
+        Some(self.processes[process].node.as_ref()?.seat().leader(now.mono, now.window))
+    }
+
+    /// Whether the node on a host has a valid lease.
+    pub(crate) fn leads(&self, host: HostId) -> bool {
+        self.runs(host) && self.leadership(self.on(host)).is_some_and(|it| it.own_token().is_some())
+    }
+
+    /// The healthy node that leads.
+    pub(crate) fn leader(&self) -> Option<HostId> {
+        let elected = self.judge.elected().iter().map(|it| &self.processes[*it]);
+        elected.filter(|it| it.is_healthy()).map(|it| it.host).find(|it| self.leads(*it))
+    }
+
+    /// Like [`leader`](Self::leader), when there has to be one.
+    pub(crate) fn the_leader(&mut self) -> Result<HostId, Violation> {
+        self.leader().ok_or_else(|| self.council_violation("there is no leader"))
+    }
+
+    /// The leader, as the node on a host knows it.
+    pub(crate) fn leader_of(&self, host: HostId) -> Option<HostId> {
+        self.host_of(self.leadership(self.on(host))?.leader?)
+    }
+
+    /// The sorted hosts of the leader's voters; none without a leader.
+    pub(crate) fn voters(&self) -> Vec<HostId> {
+        let Some(leader) = self.leader() else { return Vec::new() };
+        let voters = self.node(leader).record().state.configuration.voters();
+        let mut hosts: Vec<_> = voters.filter_map(|it| self.host_of(it.address)).collect();
+        hosts.sort_unstable();
+        hosts
+    }
+
+    /// The healthy nodes that have no vote.
+    pub(crate) fn non_voters(&self) -> Vec<HostId> {
+        let voters = self.voters();
+        self.healthy_hosts().into_iter().filter(|it| !voters.contains(it)).collect()
+    }
+
+    /// Whether the council is complete: all healthy nodes know its leader and have stored its newest state, all voters
+    /// are healthy, and they are as many as rule 7 asks for.
+    pub(crate) fn is_council_complete(&self) -> bool {
         let Some(leader) = self.leader() else { return false };
-        let address = self.processes[leader].address;
-        let knows = |&process: &ProcessId| {
-            let now = self.clock(process);
-            let node = self.processes[process].node.as_ref();
-            node.is_some_and(|node| node.seat().leader(now, None).leader == Some(address))
+        let (healthy, Record { council, state, .. }) =
+            (self.healthy_hosts(), self.node(leader).record());
+        let follows = |host: &HostId| {
+            let node = self.node(*host);
+            (node.record().council, &node.record().state) == (*council, state)
+                && node.poll_persist().is_none()
+                && self.leader_of(*host) == Some(leader)
         };
-        let healthy: Vec<ProcessId> = self.healthy().collect();
-        if !healthy.iter().filter(|&&p| p != leader).all(knows) {
-            return false;
-        }
-        let council_of =
-            |p: ProcessId| self.processes[p].node.as_ref().map(|node| node.seat().council());
-        let Some(council) = council_of(leader) else { return false };
-        let configuration = &council.record().state.configuration;
-        // This also compares the ids, because another node may have taken the address of the voter.
+        // Another node may have taken the address of a voter.
         let is_healthy =
-            |voter: &Voter| healthy.iter().any(|&p| council_of(p).map(|c| c.me()) == Some(*voter));
-        // 0 = the number of voters depends on the size of the cluster.
-        let wanted = match council.record().state.constants.voters {
+            |voter: &Voter| healthy.iter().any(|it| self.node(*it).kernel().me() == *voter);
+        let wanted = match state.constants.voters {
             0 if healthy.len() > 60 => 5,
             0 => 3,
             agreed => agreed.into(),
         };
-        // The number of voters is odd. There cannot be more voters than healthy nodes.
-        let enough = wanted.min((healthy.len() - 1) | 1);
-        // A change of voters is over when the new configuration is committed. Until then, the next leader may also need
-        // the votes of a quorum of the old configuration.
-        let is_committed = council.committed() == council.record().state.id;
-        is_committed
-            && !configuration.is_joint()
-            && configuration.old_set().len() >= enough
-            && configuration.old_set().iter().all(is_healthy)
+        let possible = healthy.iter().filter(|it| self.node(**it).may_vote()).count();
+        healthy.iter().all(follows)
+            && !state.configuration.is_joint()
+            && state.configuration.old.len() == wanted.min(possible.saturating_sub(1) | 1)
+            && state.configuration.old.iter().all(is_healthy)
     }
+}
 
-    /// Runs until a healthy node has a valid lease. Returns how long that took, or a violation if it takes longer than
-    /// `within`.
+/// What a scenario expects.
+impl World {
+    /// Runs until a healthy node leads. Returns how long that took.
     pub(crate) fn await_leader(&mut self, what: &str, within: Micros) -> Result<Micros, Violation> {
-        self.await_council(what, within, MS, |world| world.leader().is_some())
+        let from = self.now;
+        let leads = self.run_until(from + within, |world| world.leader().is_some())?;
+        self.ensure(leads, &format!("{what}: no leader within {} ms", within / MS))?;
+        Ok(self.now - from)
     }
 
-    /// Like `await_leader`, but until a node on another host than `former` leads.
-    pub(crate) fn await_other_leader(
+    /// Runs until the council [is complete](Self::is_council_complete).
+    pub(crate) fn await_voters(&mut self, what: &str, within: Micros) -> Result<Micros, Violation> {
+        self.until(&format!("{what}: a complete council"), within, Self::is_council_complete)
+    }
+
+    /// Runs until no node runs on these hosts.
+    pub(crate) fn await_exit(
         &mut self,
-        former: HostId,
+        hosts: &[HostId],
         within: Micros,
     ) -> Result<Micros, Violation> {
-        self.await_council("another leader", within, MS, |world| {
-            world.leader().is_some_and(|leader| world.processes[leader].host != former)
-        })
+        self.until("the exit", within, |world| hosts.iter().all(|it| !world.runs(*it)))
     }
 
-    /// Like `await_leader`, but until the council is complete.
-    pub(crate) fn await_voters(&mut self, what: &str, within: Micros) -> Result<Micros, Violation> {
-        self.await_council(what, within, 50 * MS, Self::is_council_complete)
-    }
-
-    pub(crate) fn await_council(
+    /// Runs until the condition holds. Returns how long that took.
+    pub(crate) fn until(
         &mut self,
         what: &str,
         within: Micros,
-        pause: Micros,
-        mut holds: impl FnMut(&mut Self) -> bool,
+        holds: impl Fn(&Self) -> bool,
     ) -> Result<Micros, Violation> {
         let from = self.now;
         while !holds(self) {
             if self.now >= from + within {
-                let seconds = within as f64 / SECOND as f64;
-                return Err(self.council_violation(&format!("{what}: not within {seconds} s")));
+                return Err(self.council_violation(&format!("{what}: not in {} ms", within / MS)));
             }
-            self.run_for(pause)?;
+            self.run_for(((self.now - from) / 20).clamp(MS, 200 * MS))?;
         }
         Ok(self.now - from)
+    }
+
+    /// Runs for this time. The condition has to hold after each step.
+    pub(crate) fn throughout(
+        &mut self,
+        what: &str,
+        span: Micros,
+        holds: impl Fn(&Self) -> bool,
+    ) -> Result<(), Violation> {
+        let is_broken = self.run_until(self.now + span, |world| !holds(world))?;
+        self.ensure(!is_broken, what)
+    }
+
+    pub(crate) fn ensure(&mut self, holds: bool, what: &str) -> Result<(), Violation> {
+        if holds { Ok(()) } else { Err(self.council_violation(&format!("expected: {what}"))) }
     }
 
     /// Creates a violation with a description of the council. If a node has just broken a rule, returns that violation
@@ -228,45 +257,39 @@ impl World {
         if let Some(cause) = self.violation.take() {
             return cause;
         }
-        let (council, excerpt) = (self.describe_council(), self.trace.excerpt(&[]));
-        Violation(format!("at {:.6} s, {what}\n{council}{excerpt}", self.now as f64 / 1e6))
+        let mut out = format!("at {:.6} s, {what}\n", self.now as f64 / 1e6);
+        for process in self.processes_that_run().into_iter().take(16) {
+            let _ = writeln!(out, "n{} {}", self.processes[process].host, self.describe_node(process));
+        }
+        Violation(out + &self.trace.excerpt(&[]))
     }
 
-    /// Describes the council in the views of up to 16 running nodes.
-    fn describe_council(&mut self) -> String {
-        let mut out = String::new();
-        let running = |p: &ProcessId| self.processes[*p].node.is_some();
-        let all: Vec<ProcessId> = (0..self.processes.len()).filter(running).collect();
-        for process in all.into_iter().take(16) {
-            let (now, window) = (self.clock(process), self.window(process));
-            let Process { host, leaving, paused, .. } = self.processes[process];
-            let Some(node) = &self.processes[process].node else { continue };
-            let seat = node.seat();
-            let (council, leadership) = (seat.council(), seat.leader(now, window));
-            let record = council.record();
-            let hosts_of = |voters: &Voters| -> Vec<_> {
-                voters.iter().filter_map(|voter| self.host_of(voter.address)).collect()
-            };
-            let configuration = &record.state.configuration;
-            let (old, new) = (hosts_of(configuration.old_set()), hosts_of(configuration.new_set()));
-            let leader = leadership.leader.and_then(|address| self.host_of(address));
-            let _ = writeln!(
-                out,
-                "n{host} {:x} {:?}, leader {leader:?} {:?}, claim {:?}, term {:x}, id {:x}.{}, \
-                 committed {:x}.{}, voters {old:?} {new:?}{}{}",
-                record.node,
-                council.role(),
-                leadership.valid,
-                council.claim(&midge::council::Now { mono: now, window }).err(),
-                record.term.token(),
-                record.state.id.term.token(),
-                record.state.id.seq,
-                council.committed().term.token(),
-                council.committed().seq,
-                if leaving { ", leaves" } else { "" },
-                if paused { ", is paused" } else { "" },
-            );
-        }
-        out
+    /// What a node knows of its council.
+    pub(crate) fn describe_node(&self, process: ProcessId) -> String {
+        let Process { node: Some(node), paused, .. } = &self.processes[process] else {
+            return String::new();
+        };
+        let kernel = node.seat().kernel();
+        let Record { council, node: id, term, state, .. } = kernel.record();
+        let name = |it: &Voter| {
+            format!("n{}:{:02x}", self.host_of(it.address).unwrap_or(usize::MAX), it.id as u8)
+        };
+        let names = |voters: &Voters| voters.iter().map(name).collect::<Vec<_>>().join(" ");
+        let leader = self.leadership(process).and_then(|it| self.host_of(it.leader?));
+        format!(
+            "id {:02x} in {}/{:04x}, term {:x}, {:?} {:?}, leader {leader:?}, version {:x}.{} [{}] [{}]{}{}",
+            *id as u8,
+            council.recoveries,
+            council.id as u16,
+            term.token() as u16,
+            kernel.role(),
+            kernel.lease(&self.most_permissive(process)).map(drop),
+            state.version.term.token() as u16,
+            state.version.seq,
+            names(&state.configuration.old),
+            names(&state.configuration.new),
+            if kernel.poll_persist().is_some() { ", writes" } else { "" },
+            if *paused { ", is paused" } else { "" },
+        )
     }
 }

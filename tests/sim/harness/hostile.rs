@@ -152,7 +152,7 @@ impl World {
                 let _ = write!(out, " {} {} {}", member.address, member.state, member.incarnation);
             });
             let Leadership { leader, .. } = node.seat().leader(now, window);
-            let record = node.seat().council().record();
+            let record = node.seat().record();
             let _ = write!(out, " leader {leader:?} {record:?}");
             out
         };

@@ -1,17 +1,18 @@
 //! Starts and stops nodes, and tells them to join, to leave, or to change their tags.
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::rc::Rc;
 
+use midge::council::Constants;
 use midge::seal::SESSION_BYTES;
-use midge::{Config, Incarnation, Instant};
+use midge::wire::PROTOCOL;
+use midge::{Config, Incarnation, Instant, NodeId};
 
 use super::faulty::{Fault, Faulty};
 use super::later::{Build, Later};
 use super::machine::{self, Capacity};
 use super::process::{HostId, Meter, Process, ProcessId, Slow};
-use super::sealing::keyring;
+use super::sealing::{KEY, keyring_of};
 use super::truth::BoundedClock;
 use super::world::{CLUSTERS, World};
 use super::{Micros, SECOND};
@@ -19,7 +20,7 @@ use super::{Micros, SECOND};
 /// The Unix time when virtual time is 0, in milliseconds.
 pub(crate) const UNIX_START_MS: u64 = 1_750_000_000_000;
 
-/// A node that is told to leave has left after this time: see "Leaving" in `docs/council.md`.
+/// A node that is told to leave has left after this time, even if it is paused meanwhile.
 const LONGEST_LEAVE: Micros = 180 * SECOND;
 
 /// The source of a node's epoch.
@@ -33,15 +34,34 @@ pub(crate) enum Epoch {
     Zero,
 }
 
+/// How a node founds a council.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Founds {
+    Never,
+    /// `--bootstrap`.
+    Alone,
+    /// `--bootstrap-members` with these hosts.
+    With(&'static [HostId]),
+    /// `--bootstrap-cmd`.
+    ByClaim,
+}
+
 /// How a node is started.
 #[derive(Clone, Debug)]
 pub(crate) struct Start {
     /// The index of the cluster's name in `CLUSTERS`.
     pub(crate) cluster: u8,
     pub(crate) seeds: Vec<HostId>,
-    /// Whether the node gets the id of a founder. Founders have lesser ids than other nodes. The node founds a council
-    /// only when the test calls `World::found` or `World::found_with`.
-    pub(crate) has_founder_id: bool,
+    pub(crate) founds: Founds,
+    /// Those of a council that the node founds.
+    pub(crate) constants: Constants,
+    /// `--keep-vote`: a record from another address keeps its id.
+    pub(crate) keeps_vote: bool,
+    pub(crate) requires_clock: bool,
+    /// Each byte of the node's key, if the cluster is sealed; `None` = it has no key.
+    pub(crate) key: Option<u8>,
+    /// The highest protocol that the node says it speaks.
+    pub(crate) protocol: u8,
     pub(crate) epoch: Epoch,
     /// The start of the node's name. With `web-`, the node on host 3 has the name `web-n3`.
     pub(crate) name_prefix: &'static str,
@@ -54,18 +74,24 @@ pub(crate) struct Start {
     pub(crate) build: Build,
 }
 
-impl Start {
-    /// The first node of a cluster, with the id of a founder.
-    pub(crate) fn founder() -> Self {
-        Self { has_founder_id: true, ..Self::with_seeds(&[]) }
+impl Default for Start {
+    fn default() -> Self {
+        Self::with_seeds(&[])
     }
+}
 
+impl Start {
     /// A node with these seeds, in the first of the `CLUSTERS`.
     pub(crate) fn with_seeds(seeds: &[HostId]) -> Self {
         Self {
             cluster: 0,
             seeds: seeds.to_vec(),
-            has_founder_id: false,
+            founds: Founds::Never,
+            constants: Constants::DEFAULT,
+            keeps_vote: false,
+            requires_clock: false,
+            key: Some(KEY),
+            protocol: PROTOCOL,
             epoch: Epoch::Clock,
             name_prefix: "",
             tags: "",
@@ -89,16 +115,20 @@ impl World {
         let name = format!("{}n{host}", start.name_prefix);
         let mut config = Config::new(&name, self.address(host));
         config.cluster = CLUSTERS[usize::from(start.cluster)];
-        config.id = midge::node_id(self.rng.next(), start.has_founder_id);
+        config.id = NodeId::from_random(self.rng.next()).get();
+        config.require_clock = start.requires_clock;
+        config.protocol_high = start.protocol;
         config.epoch = epoch;
         config.tags = start.tags;
         config.lifeguard = self.rules.lifeguard;
         config.period_ms = self.rules.period_ms;
         config.eligible_after_ms = self.rules.eligible_after_ms;
-        let kept = self.hosts[host].disk.kept.clone().flatten();
-        if let Some(record) = &kept {
-            config.id = record.node;
+        let kept = self.hosts[host].disk.kept.clone();
+        if let Some((record, written_on)) = &kept {
             config.record = Some(record);
+            if *written_on == host || start.keeps_vote {
+                config.id = record.node;
+            }
         }
         let mut entropy = [0; 32];
         for chunk in entropy.as_chunks_mut().0 {
@@ -123,15 +153,16 @@ impl World {
             Build::This => node,
             later => Box::new(Later::new(node, later, Rc::clone(&self.received_later))),
         };
-        if let Some(sealing) = self.sealing {
+        if let Some((sealing, key)) = self.sealing.zip(start.key) {
             let mut session = [0; SESSION_BYTES];
             session[..8].copy_from_slice(&self.rng.next().to_le_bytes());
-            node.set_keys(keyring(), sealing, session);
+            node.set_keys(keyring_of(key), sealing, session);
         }
         node.init(&config, entropy, node_seed, Instant::from_micros(clock_start))
             .expect("the simulator's configuration is valid");
-        if self.hosts[host].disk.kept.is_some() {
-            node.seat_mut().set_keeps_record(true);
+        #[cfg(feature = "mutants")]
+        if let Some(rule) = self.rules.mutant {
+            node.seat_mut().set_rules(midge::council::Rules::without(rule));
         }
         self.processes.push(Process {
             host,
@@ -151,7 +182,6 @@ impl World {
             started: self.now,
             clock_start,
             drift_ppm,
-            confirmed_at: 0,
             bounded_clock,
             wake_at: None,
             wake_token: 0,
@@ -163,18 +193,25 @@ impl World {
             digest: 0,
             view: 0,
             meter: Meter::default(),
+            portrait: String::new(),
         });
         self.running += 1;
         self.hosts[host].running.push(process);
         self.hosts[host].clusters |= 1 << start.cluster;
         self.note_start(process, epoch);
-        if kept.is_some() {
-            self.note_restart(process, self.hosts[host].stopped);
-        }
+        self.hosts[host].start = start.clone();
         for &seed in &start.seeds {
             self.join(process, seed);
         }
-        self.run_driver(process, None);
+        let list = if let Founds::With(hosts) = start.founds { hosts } else { &[] };
+        let list: Vec<_> = list.iter().map(|it| self.address(*it)).collect();
+        let begun = self.call(process, |node, now| match start.founds {
+            Founds::Never => Ok(()),
+            Founds::Alone => node.found(now, start.constants),
+            Founds::With(_) => node.found_with(now, &list, start.constants),
+            Founds::ByClaim => node.found_by_claim(now, start.constants),
+        });
+        assert_eq!(begun, Some(Ok(())), "the simulator's configuration is valid");
         process
     }
 
@@ -182,9 +219,7 @@ impl World {
         let host = self.processes[process].host;
         self.trace.number(self.now);
         self.trace.number(host as u64);
-        self.trace.line(self.now, [host; 2], |out| {
-            fmt::Write::write_fmt(out, format_args!("n{host} starts (p{process}, epoch {epoch})"))
-        });
+        self.note(host, format_args!("starts (p{process}, epoch {epoch})"));
         let own = Incarnation { epoch, refutation: 0 };
         self.processes[process].incarnations.push(own);
         self.hosts[host].incarnation = self.hosts[host].incarnation.max(own);
@@ -210,9 +245,7 @@ impl World {
         self.hosts[host].left.push((incarnation, self.now + LONGEST_LEAVE));
         self.processes[process].leaving = true;
         self.changed = true;
-        self.trace.line(self.now, [host; 2], |out| {
-            fmt::Write::write_fmt(out, format_args!("n{host} is told to leave"))
-        });
+        self.note(host, format_args!("is told to leave"));
         if let Some(node) = &mut self.processes[process].node {
             node.leave(now);
         }
@@ -234,7 +267,7 @@ impl World {
         let Some(node) = self.processes[process].node.take() else { return };
         self.running -= 1;
         self.judge.forget(process);
-        self.hosts[host].stopped = Some(self.now);
+        self.locks.open.retain(|it| it.process != process);
         let epoch = self.processes[process].incarnations.last().map_or(0, |own| own.epoch);
         for (_, at) in self.hosts[host].left.iter_mut().filter(|(life, _)| life.epoch == epoch) {
             *at = self.now.min(*at);
@@ -242,7 +275,8 @@ impl World {
         self.hosts[host].disk.cut_power(&mut self.rng);
         self.forget_view(process);
         self.totals.add(&node.stats());
-        if !faulty && build == Build::This {
+        // A node that has known a leader would report its loss after the next start.
+        if !faulty && build == Build::This && self.rules.council.is_none() {
             machine::keep_for_reuse(capacity, node);
         }
         self.hosts[host].running.retain(|&p| p != process);
@@ -250,9 +284,7 @@ impl World {
         self.processes[process].inbox = VecDeque::new();
         self.changed = true;
         self.trace.number(self.now);
-        self.trace.line(self.now, [host; 2], |out| {
-            fmt::Write::write_fmt(out, format_args!("n{host} stops (p{process})"))
-        });
+        self.note(host, format_args!("stops (p{process})"));
     }
 
     /// Pauses a process as SIGSTOP does. Its socket still receives datagrams.
@@ -279,6 +311,17 @@ impl World {
         }
         if !wake_first {
             self.wake(process);
+        }
+    }
+
+    /// Lets the clocks of a paused process have stood still for this time, as when its whole machine was paused. With
+    /// `is_reported`, the node learns of that before anything else. Call [`resume`](Self::resume) next.
+    pub(crate) fn rewind(&mut self, process: ProcessId, span: Micros, is_reported: bool) {
+        self.processes[process].started += span;
+        let (now, unix_ms) = (self.read_clocks(process), UNIX_START_MS + self.now / 1_000);
+        if let Some(node) = self.processes[process].node.as_mut().filter(|_| is_reported) {
+            node.seat_mut().handle_unix_time(now, unix_ms);
+            node.handle_disruption(now);
         }
     }
 

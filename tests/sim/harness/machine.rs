@@ -89,8 +89,8 @@ pub(crate) trait AnyNode {
         self.inner_mut().handle_timeout(now);
     }
 
-    fn handle_disruption(&mut self, now: Instant, fresh_id: Option<u64>) {
-        self.inner_mut().handle_disruption(now, fresh_id);
+    fn handle_disruption(&mut self, now: Instant) {
+        self.inner_mut().handle_disruption(now);
     }
 
     fn poll_transmit(&mut self, now: Instant, buffer: &mut [u8; MTU_BYTES]) -> Option<Transmit> {
@@ -201,8 +201,8 @@ impl<const N: usize> AnyNode for Node<N> {
         Self::handle_timeout(self, now);
     }
 
-    fn handle_disruption(&mut self, now: Instant, fresh_id: Option<u64>) {
-        Self::handle_disruption(self, now, fresh_id);
+    fn handle_disruption(&mut self, now: Instant) {
+        Self::handle_disruption(self, now);
     }
 
     fn poll_transmit(&mut self, now: Instant, buffer: &mut [u8; MTU_BYTES]) -> Option<Transmit> {

@@ -111,11 +111,11 @@ impl AnyNode for Messaging {
         node.with_locks(locks).with_messages(&mut program.messages).may_stop(now)
     }
 
-    fn handle_disruption(&mut self, now: Instant, fresh_id: Option<u64>) {
+    fn handle_disruption(&mut self, now: Instant) {
         let Self { node, locks, program } = self;
         let mut node = node.with_locks(locks).with_messages(&mut program.messages);
         // `locking.rs` explains the last argument.
-        node.handle_disruption(now, fresh_id, now.as_micros());
+        node.handle_disruption(now, now.as_micros());
     }
 
     fn poll_transmit(&mut self, now: Instant, buffer: &mut [u8; MTU_BYTES]) -> Option<Transmit> {

@@ -11,16 +11,12 @@
 //! - [`faulty`]: nodes that break a rule on purpose, to test the checks
 //! - [`locking`]: nodes with locks; [`messaging`]: nodes with locks and messages
 //! - [`later`]: nodes of a later version; [`dialect`]: their protocol
-//! - [`council`]: requests to a council, and waiting for a leader
-//! - [`truth`]: the clocks and disks of the hosts
-//! - [`judge`]: the rules that a council must never break; [`chronicle`]: the history of a council, and whether its
-//!   versions and leaders fit together
+//! - [`council`]: what an operator does with a council and sees of it; [`judge`]: what a council must never do
+//! - [`truth`]: the clocks and disks of the hosts; [`store`]: the claim store
 //! - [`trace`]: a hash over everything that happens in a run, and the lines that a failure prints
 //!
 //! The seed of the random numbers determines the whole run: this code uses no wall clock, no threads and no hash maps.
 
-#[path = "../../council/chronicle.rs"]
-pub(crate) mod chronicle;
 pub(crate) mod council;
 pub(crate) mod dialect;
 pub(crate) mod digests;
@@ -38,13 +34,14 @@ pub(crate) mod process;
 pub(crate) mod queue;
 pub(crate) mod sealing;
 pub(crate) mod seat;
+pub(crate) mod store;
 pub(crate) mod trace;
 pub(crate) mod truth;
 pub(crate) mod view;
 pub(crate) mod world;
 
 pub(crate) use later::Build;
-pub(crate) use lives::{Epoch, Start};
+pub(crate) use lives::{Epoch, Founds, Start};
 pub(crate) use machine::Capacity;
 pub(crate) use net::Net;
 pub(crate) use process::{HostId, Process, ProcessId};

@@ -7,7 +7,7 @@
 use std::fmt::Write;
 
 use midge::rng::mix;
-use midge::{Address, Change, Event, Incarnation, State, wire};
+use midge::{Address, Change, Event, Incarnation, State};
 
 use super::hostile::Recorded;
 use super::later::{Build, needs_later};
@@ -86,9 +86,14 @@ impl World {
         }
     }
 
+    /// Adds a line about a host to the story of the run.
+    pub(crate) fn note(&mut self, host: HostId, text: std::fmt::Arguments<'_>) {
+        self.trace.note(self.now, host, text);
+    }
+
     /// Passes a datagram of a node to the network.
     pub(crate) fn send(&mut self, process: ProcessId, to: Address, bytes: &[u8]) {
-        let Process { host, address, cluster, .. } = self.processes[process];
+        let Process { host, address, .. } = self.processes[process];
         let headers = if self.rules.ipv6 { HEADERS_V6 } else { HEADERS_V4 };
         self.processes[process].meter.bytes += bytes.len() as u64 + headers;
         self.totals.datagrams += 1;
@@ -121,13 +126,6 @@ impl World {
             }
         }
         self.judge_protocol(process, target, bytes);
-        if self.rules.council.is_some() {
-            let plain = decrypt(to, bytes);
-            if let Ok(datagram) = wire::open(CLUSTERS[usize::from(cluster)], &plain) {
-                self.judge_durability(process, to, &datagram);
-                self.count_council(process, &datagram, &plain, headers);
-            }
-        }
         self.travel(host, target, address, bytes);
     }
 
@@ -218,11 +216,6 @@ impl World {
 
     /// Handles an event of a node.
     pub(crate) fn take_event(&mut self, process: ProcessId, event: Event) {
-        // A reused node first reports that the leader of its former process is lost. A new one would not.
-        let is_starting = self.processes[process].started == self.now;
-        if is_starting && matches!(event, Event::Leader { address: None, .. }) {
-            return;
-        }
         let name = name(&event);
         *self.events.entry(name).or_default() += 1;
         let host = self.processes[process].host;

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use midge::{Address, Incarnation, State};
 
 use super::later::Build;
+use super::lives::Start;
 use super::machine::{AnyNode, Capacity};
 use super::net::between;
 use super::truth::{BoundedClock, Disk};
@@ -31,8 +32,10 @@ pub(crate) struct Host {
     /// The nodes on this host that were told to leave: their incarnations then, and when they have left at the latest.
     pub(crate) left: Vec<(Incarnation, Micros)>,
     pub(crate) disk: Disk,
-    /// When a process last stopped here.
-    pub(crate) stopped: Option<Micros>,
+    /// How the last node was started here.
+    pub(crate) start: Start,
+    /// Whether the last node has exited with a vote that the council needs, or with a claim that it could not end.
+    pub(crate) has_kept: (bool, bool),
     /// Whether only an attacker uses this address, as the source of forged datagrams. All datagrams that arrive here
     /// are replies to them.
     pub(crate) stranger: bool,
@@ -76,15 +79,13 @@ impl Slow {
     }
 }
 
-const MILLION: u128 = 1_000_000;
+const MILLION: u64 = 1_000_000;
 
 /// The counters of a process.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Meter {
     /// Bytes sent, including IP and UDP headers.
     pub(crate) bytes: u64,
-    /// The part of these bytes that is for the council.
-    pub(crate) council_bytes: u64,
     /// Wake-ups.
     pub(crate) wakes: u64,
     /// The second of the last wake-up, counted from the start of the simulation.
@@ -123,13 +124,12 @@ pub(crate) struct Process {
     pub(crate) partial: bool,
     pub(crate) slow: Option<Slow>,
     pub(crate) inbox: VecDeque<(Address, Vec<u8>)>,
+    /// When the process has started, plus the time for which its clock has stood still.
     pub(crate) started: Micros,
     /// The reading of the monotonic clock at the start.
     pub(crate) clock_start: Micros,
     /// How much faster than true time the monotonic clock runs, in millionths.
     pub(crate) drift_ppm: i64,
-    /// When the node was last told that its record is on the disk.
-    pub(crate) confirmed_at: Micros,
     /// The bounded clock.
     pub(crate) bounded_clock: BoundedClock,
     pub(crate) wake_at: Option<Micros>,
@@ -148,6 +148,8 @@ pub(crate) struct Process {
     /// The simulator's own hash of the live rows at the last scan; 0 = no scan yet.
     pub(crate) view: u64,
     pub(crate) meter: Meter,
+    /// What the trace has last said about the node's council.
+    pub(crate) portrait: String,
 }
 
 impl Process {
@@ -163,18 +165,17 @@ impl Process {
 
     /// The reading of the monotonic clock at the true time `now`.
     pub(crate) fn clock(&self, now: Micros) -> Micros {
-        let true_us = now - self.started;
-        self.clock_start + (u128::from(true_us) * self.rate() / MILLION) as Micros
+        self.clock_start + (now - self.started) * self.rate() / MILLION
     }
 
     /// The true time at which the monotonic clock reaches `clock`.
     pub(crate) fn when(&self, clock: Micros) -> Micros {
-        let shown_us = u128::from(clock.saturating_sub(self.clock_start));
-        self.started + (shown_us * MILLION).div_ceil(self.rate()) as Micros
+        let shown_us = clock.saturating_sub(self.clock_start);
+        self.started + shown_us.saturating_mul(MILLION).div_ceil(self.rate())
     }
 
     /// How far the clock advances in a million microseconds of true time.
-    fn rate(&self) -> u128 {
-        MILLION.saturating_add_signed(self.drift_ppm.into())
+    fn rate(&self) -> u64 {
+        MILLION.saturating_add_signed(self.drift_ppm)
     }
 }

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use midge::Address;
+use midge::council::ClaimCall;
 
 use super::Micros;
 use super::process::{HostId, ProcessId};
@@ -17,6 +18,10 @@ pub(crate) enum Action {
     Read { process: ProcessId, from: Address, bytes: Vec<u8> },
     /// A disk has stored the record of a process. `change` is the number of this record.
     Written { process: ProcessId, change: u64 },
+    /// A call arrives at the claim store. It is not awaited if it fails for its caller.
+    Call { process: ProcessId, call: Box<ClaimCall>, is_awaited: bool },
+    /// A call of the claim store ends; `None` = it has failed.
+    Answer { process: ProcessId, entry: Option<String> },
     /// A process wakes up, but only if its `wake_token` still equals `token`. When the simulator schedules another
     /// wake-up of the process, or pauses it, the `wake_token` changes. This cancels the action.
     Wake { process: ProcessId, token: u64 },

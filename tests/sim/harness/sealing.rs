@@ -37,7 +37,14 @@ impl Keys {
 
 /// The keyring of each node. It contains only the shared key.
 pub(crate) fn keyring() -> Keyring {
-    Keyring::new(&XChaCha20Poly1305, Key::new([0x5E; 32]))
+    keyring_of(KEY)
+}
+
+/// Each byte of the shared key.
+pub(crate) const KEY: u8 = 0x5E;
+
+pub(crate) fn keyring_of(key: u8) -> Keyring {
+    Keyring::new(&XChaCha20Poly1305, Key::new([key; 32]))
 }
 
 /// Decrypts a sealed datagram that was sent to this address. Returns a plain datagram unchanged.

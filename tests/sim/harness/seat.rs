@@ -1,113 +1,60 @@
 //! A trait with the functions of [`Node`] about the council. The size of the member table is a part of a node's type.
 //! Through this trait, the simulator can call nodes with tables of any size.
 
-use midge::council::{Constants, Council, Record};
-use midge::node::Announcement;
-use midge::node::requests::{LeaderRequest, Reply};
-use midge::node::{FoundError, Leadership, RecoverError};
+use midge::council::{
+    ClaimCall, Constants, EntryError, FoundError, Kernel, LeaderRequest, LeaseEnd, Obstacle,
+    Record, RecoverError, Reply,
+};
 use midge::wire::Token;
-use midge::{Address, Instant, Node, TimeWindow};
+use midge::{Address, ForgetError, Instant, Leadership, Member, Node, TimeWindow};
 
-/// See the functions of [`Node`] with the same names.
-pub(crate) trait CouncilNode {
-    fn council(&self) -> &Council;
-    fn announcement(&self) -> &Announcement;
-    fn leader(&self, now: Instant, window: Option<TimeWindow>) -> Leadership;
-    /// The number of live voters, as far as this node knows.
-    fn count_live_voters(&self, now: Instant) -> usize;
-    fn has_live_member(&self, address: Address) -> bool;
-    fn poll_persist(&self) -> Option<(u64, &Record)>;
-    fn check_recovery(&self, now: Instant) -> Result<(), RecoverError>;
+macro_rules! council_node {
+    ($(
+        $(#[$attribute:meta])*
+        fn $name:ident(self: $this:ty $(, $argument:ident: $type:ty)*) $(-> $result:ty)?;
+    )*) => {
+        /// See the functions of [`Node`] with the same names.
+        pub(crate) trait CouncilNode {
+            $($(#[$attribute])* fn $name(self: $this $(, $argument: $type)*) $(-> $result)?;)*
+        }
 
-    fn handle_clock(&mut self, now: Instant, window: Option<TimeWindow>);
-    fn handle_persisted(&mut self, now: Instant, change: u64);
-    /// Returns whether the node has granted the lease.
-    fn grant_client_lease(&mut self, now: Instant, window: Option<TimeWindow>, ms: u32) -> bool;
-    fn found(&mut self, now: Instant, constants: Constants) -> Result<(), FoundError>;
-    fn found_with(
-        &mut self,
-        now: Instant,
-        list: &[Address],
-        constants: Constants,
-    ) -> Result<(), FoundError>;
-    fn recover(&mut self, now: Instant) -> Result<(), RecoverError>;
-    fn stop(&mut self, now: Instant);
-    fn set_keeps_record(&mut self, keeps: bool);
-    fn ask(&mut self, now: Instant, request: LeaderRequest) -> Option<Token>;
-    fn reply(&mut self, now: Instant, token: Token) -> Reply;
+        impl<const N: usize> CouncilNode for Node<N> {
+            $($(#[$attribute])* fn $name(self: $this $(, $argument: $type)*) $(-> $result)? {
+                Self::$name(self $(, $argument)*)
+            })*
+        }
+    };
 }
 
-impl<const N: usize> CouncilNode for Node<N> {
-    fn council(&self) -> &Council {
-        Self::council(self)
-    }
+council_node! {
+    fn kernel(self: &Self) -> &Kernel;
+    fn record(self: &Self) -> &Record;
+    fn member(self: &Self, address: Address) -> Option<Member<'_>>;
+    fn leader(self: &Self, now: Instant, window: Option<TimeWindow>) -> Leadership;
+    fn is_fault_tolerant(self: &Self, now: Instant) -> bool;
+    fn may_vote(self: &Self) -> bool;
+    fn obstacle(self: &Self, now: Instant) -> Option<Obstacle>;
+    fn refused_for_key(self: &Self, now: Instant) -> Option<Address>;
+    fn has_kept_vote(self: &Self) -> bool;
+    fn has_kept_claim(self: &Self) -> bool;
+    fn poll_persist(self: &Self) -> Option<(u64, &Record)>;
 
-    fn announcement(&self) -> &Announcement {
-        Self::announcement(self)
-    }
-
-    fn leader(&self, now: Instant, window: Option<TimeWindow>) -> Leadership {
-        Self::leader(self, now, window)
-    }
-
-    fn has_live_member(&self, address: Address) -> bool {
-        self.member(address).is_some_and(|it| it.is_live())
-    }
-
-    fn count_live_voters(&self, now: Instant) -> usize {
-        self.voters(now).iter().filter(|voter| voter.is_live).count()
-    }
-
-    fn poll_persist(&self) -> Option<(u64, &Record)> {
-        Self::poll_persist(self)
-    }
-
-    fn check_recovery(&self, now: Instant) -> Result<(), RecoverError> {
-        Self::check_recovery(self, now)
-    }
-
-    fn handle_clock(&mut self, now: Instant, window: Option<TimeWindow>) {
-        Self::handle_clock(self, now, window);
-    }
-
-    fn handle_persisted(&mut self, now: Instant, change: u64) {
-        Self::handle_persisted(self, now, change);
-    }
-
-    fn grant_client_lease(&mut self, now: Instant, window: Option<TimeWindow>, ms: u32) -> bool {
-        Self::grant_client_lease(self, now, window, ms).is_some()
-    }
-
-    fn found(&mut self, now: Instant, constants: Constants) -> Result<(), FoundError> {
-        Self::found(self, now, constants)
-    }
-
-    fn found_with(
-        &mut self,
-        now: Instant,
-        list: &[Address],
-        constants: Constants,
-    ) -> Result<(), FoundError> {
-        Self::found_with(self, now, list, constants)
-    }
-
-    fn recover(&mut self, now: Instant) -> Result<(), RecoverError> {
-        Self::recover(self, now)
-    }
-
-    fn stop(&mut self, now: Instant) {
-        Self::stop(self, now);
-    }
-
-    fn set_keeps_record(&mut self, keeps: bool) {
-        Self::set_keeps_record(self, keeps);
-    }
-
-    fn ask(&mut self, now: Instant, request: LeaderRequest) -> Option<Token> {
-        Self::ask(self, now, request)
-    }
-
-    fn reply(&mut self, now: Instant, token: Token) -> Reply {
-        Self::reply(self, now, token)
-    }
+    fn handle_clock(self: &mut Self, now: Instant, window: Option<TimeWindow>);
+    fn handle_unix_time(self: &mut Self, now: Instant, unix_ms: u64);
+    fn handle_persisted(self: &mut Self, now: Instant, change: u64);
+    fn poll_claim(self: &mut Self, now: Instant) -> Option<ClaimCall>;
+    fn handle_claim(self: &mut Self, now: Instant, entry: Option<&str>) -> Result<(), EntryError>;
+    fn found(self: &mut Self, now: Instant, constants: Constants) -> Result<(), FoundError>;
+    fn found_with(self: &mut Self, now: Instant, list: &[Address], constants: Constants)
+        -> Result<(), FoundError>;
+    fn found_by_claim(self: &mut Self, now: Instant, constants: Constants) -> Result<(), FoundError>;
+    fn recover(self: &mut Self, now: Instant) -> Result<(), RecoverError>;
+    fn forget(self: &mut Self, now: Instant, address: Address) -> Result<(), ForgetError>;
+    fn stop(self: &mut Self, now: Instant);
+    fn grant_client_lease(self: &mut Self, now: Instant, window: Option<TimeWindow>, for_ms: u32)
+        -> Option<LeaseEnd>;
+    fn ask(self: &mut Self, now: Instant, request: LeaderRequest) -> Option<Token>;
+    fn reply(self: &mut Self, now: Instant, token: Token) -> Reply;
+    #[cfg(feature = "mutants")]
+    fn set_rules(self: &mut Self, rules: midge::council::Rules);
 }

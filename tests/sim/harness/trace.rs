@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 use std::fmt::Write;
 
+use midge::council;
 use midge::rng::mix;
-use midge::wire::{self, Section};
+use midge::wire::{self, Section, kind};
 
 use super::Micros;
-use super::judge::write_section;
 use super::world::CLUSTERS;
 
 /// With [`Detail::Excerpt`], a run stores at most this many lines: the last ones.
@@ -31,15 +31,18 @@ pub(crate) enum Detail {
     Nothing,
     /// The last lines of the trace, and the last lines about each host that the failure is about.
     Excerpt,
+    /// No datagrams and events: only starts, stops, faults, and changes of the council.
+    Story,
     /// All lines.
     All,
 }
 
 impl Detail {
-    /// Reads the variable `SIM_TRACE`: `1` stands for [`Excerpt`](Self::Excerpt), and `all` for [`All`](Self::All).
+    /// Reads the variable `SIM_TRACE`: `1` (an excerpt), `story` or `all`.
     pub(crate) fn from_environment() -> Self {
         match std::env::var("SIM_TRACE").as_deref() {
             Ok("1") => Self::Excerpt,
+            Ok("story") => Self::Story,
             Ok("all") => Self::All,
             _ => Self::Nothing,
         }
@@ -85,11 +88,25 @@ impl Trace {
         hosts: [usize; 2],
         text: impl FnOnce(&mut String) -> std::fmt::Result,
     ) {
-        if self.detail == Detail::Nothing {
-            return;
+        if matches!(self.detail, Detail::Excerpt | Detail::All) {
+            let mut line = Line { at, hosts, text: String::new() };
+            text(&mut line.text).expect("writing to a string succeeds");
+            self.push(line);
         }
-        let mut line = Line { at, hosts, text: String::new() };
-        text(&mut line.text).expect("writing to a string succeeds");
+    }
+
+    pub(crate) fn has_notes(&self) -> bool {
+        self.detail != Detail::Nothing
+    }
+
+    /// Stores a line of the [story](Detail::Story).
+    pub(crate) fn note(&mut self, at: Micros, host: usize, text: std::fmt::Arguments<'_>) {
+        if self.has_notes() {
+            self.push(Line { at, hosts: [host; 2], text: format!("n{host} {text}") });
+        }
+    }
+
+    fn push(&mut self, line: Line) {
         if self.lines.len() == KEPT && self.detail == Detail::Excerpt {
             self.lines.pop_front();
         }
@@ -142,12 +159,12 @@ pub(crate) fn describe_datagram(bytes: &[u8]) -> String {
                 write_rumours(&mut out, page.rows)
             }
             Section::Buckets(_) => write!(out, " | buckets"),
-            Section::Council(section) => {
-                write_section(&mut out, &section);
-                Ok(())
-            }
+            Section::Unknown(it, _) if kind::COUNCIL.contains(&it) => Ok(()),
             other => write!(out, " | {other:?}"),
         };
+    }
+    for section in datagram.sections().of_part(kind::COUNCIL) {
+        let _ = write!(out, " | {:x?}", council::Section::decode(&section));
     }
     out + "]"
 }

@@ -8,10 +8,13 @@ use midge::{Instant, TimeWindow};
 
 use super::lives::UNIX_START_MS;
 use super::net::between;
-use super::process::{HostId, ProcessId};
+use super::process::{HostId, Process, ProcessId};
 use super::queue::Action;
 use super::world::World;
-use super::{MS, Micros, SECOND};
+use super::{MS, Micros};
+
+/// A driver repeats a failed write after this time.
+const RETRY: Micros = 500 * MS;
 
 /// The bounded clocks and the disks in a scenario about the council. In other scenarios, hosts have neither, and the
 /// council is not checked.
@@ -21,8 +24,6 @@ pub(crate) struct Equipment {
     pub(crate) window_us: Micros,
     /// How far true time can be outside these windows; 0: they always contain it.
     pub(crate) error_us: Micros,
-    /// One in this many hosts has no disk; 0: all have one.
-    pub(crate) diskless: usize,
     /// The shortest and the longest time to write a record.
     pub(crate) write_us: (Micros, Micros),
 }
@@ -30,7 +31,7 @@ pub(crate) struct Equipment {
 impl Default for Equipment {
     /// Good clocks and disks.
     fn default() -> Self {
-        Self { window_us: 2 * MS, error_us: 0, diskless: 0, write_us: (100, 8 * MS) }
+        Self { window_us: 2 * MS, error_us: 0, write_us: (100, 8 * MS) }
     }
 }
 
@@ -54,14 +55,6 @@ enum Place {
     Start,
     /// Always at the end of the window.
     End,
-}
-
-impl Equipment {
-    /// The disk of a host.
-    pub(crate) fn disk(&self, host: HostId) -> Disk {
-        let is_diskless = self.diskless > 0 && host.is_multiple_of(self.diskless);
-        Disk { kept: (!is_diskless).then_some(None), ..Disk::default() }
-    }
 }
 
 impl BoundedClock {
@@ -114,10 +107,12 @@ fn unix_ns(now: Micros) -> i64 {
 /// The disk of a host. Its record survives a restart of the host.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
-    /// The record on the disk. `None`: the host has no disk. `Some(None)`: the disk is empty.
-    pub(crate) kept: Option<Option<Record>>,
+    /// The record on the disk, and the host whose address its node had.
+    pub(crate) kept: Option<(Record, HostId)>,
     /// The record that is being written.
-    writing: Option<Record>,
+    writing: Option<(Record, HostId)>,
+    /// Until then, writes fail. Such a write may still have reached the disk.
+    pub(crate) full_until: Micros,
     /// No write begins before this instant.
     pub(crate) stalled_until: Micros,
     /// The shortest and the longest duration of a write; `None`: those in [`Equipment::write_us`].
@@ -130,7 +125,7 @@ impl Disk {
         if let Some(record) = self.writing.take()
             && rng.below(2) == 0
         {
-            self.kept = Some(Some(record));
+            self.kept = Some(record);
         }
     }
 }
@@ -154,64 +149,42 @@ impl World {
         self.processes[process].bounded_clock.read(self.now, &mut self.rng)
     }
 
-    /// The readings of both clocks when the true time is `now`. The bounded clock has the reading with which a lease of
-    /// the node lasts the longest.
-    pub(crate) fn most_permissive(&self, process: ProcessId, now: Micros) -> Now {
-        let entry = &self.processes[process];
-        let mono = Instant::from_micros(entry.clock(now));
-        Now { mono, window: entry.bounded_clock.most_permissive(now) }
+    /// The readings of both clocks. The bounded clock has the reading with which a lease of the node lasts the longest.
+    pub(crate) fn most_permissive(&self, process: ProcessId) -> Now {
+        let window = self.processes[process].bounded_clock.most_permissive(self.now);
+        Now { mono: self.clock(process), window }
     }
 
-    /// Does what a driver does after each call to the node: if the node has a new record, starts to write it. Without a
-    /// disk, the record counts as written at once.
+    /// Starts to write the record of a node, if it has a new one and no write is under way.
     pub(crate) fn persist(&mut self, process: ProcessId) {
-        let Some(equipment) = self.rules.council else { return };
-        self.judge_council(process);
-        let host = self.processes[process].host;
-        loop {
-            let Some(node) = &self.processes[process].node else { return };
-            let Some((change, record)) = node.seat().poll_persist() else { return };
-            let disk = &mut self.hosts[host].disk;
-            if disk.kept.is_none() {
-                self.report_written(process, change);
-                continue;
-            }
-            if disk.writing.is_none() {
-                disk.writing = Some(record.clone());
-                let (lowest, highest) = disk.write_us.unwrap_or(equipment.write_us);
-                let begins = self.now.max(disk.stalled_until);
-                let at = begins + self.between(lowest, highest);
-                self.schedule_written(at, process, change);
-            }
+        let Process { host, node: Some(node), .. } = &self.processes[process] else { return };
+        let (Some(equipment), Some((change, record))) =
+            (self.rules.council, node.seat().poll_persist())
+        else {
             return;
+        };
+        let disk = &mut self.hosts[*host].disk;
+        if disk.writing.is_none() {
+            disk.writing = Some((record.clone(), *host));
+            let (lowest, highest) = disk.write_us.unwrap_or(equipment.write_us);
+            let pause = if self.now < disk.full_until { RETRY } else { 0 };
+            let at = self.now.max(disk.stalled_until) + pause + self.between(lowest, highest);
+            self.queue.push(at, Action::Written { process, change });
         }
-    }
-
-    fn schedule_written(&mut self, at: Micros, process: ProcessId, change: u64) {
-        self.queue.push(at, Action::Written { process, change });
     }
 
     /// Ends a write, and tells the node. If the process is paused, this happens after the pause.
     pub(crate) fn finish_write(&mut self, process: ProcessId, change: u64) {
-        if self.processes[process].node.is_none() {
-            return;
+        let Process { host, paused, node: Some(_), .. } = self.processes[process] else { return };
+        let disk = &mut self.hosts[host].disk;
+        if paused {
+            self.queue.push(self.now + 100 * MS, Action::Written { process, change });
+        } else if self.now < disk.full_until {
+            disk.cut_power(&mut self.rng);
+            self.persist(process);
+        } else {
+            disk.kept = disk.writing.take();
+            self.call(process, |node, now| node.handle_persisted(now, change));
         }
-        if self.processes[process].paused {
-            return self.schedule_written(self.now + SECOND / 100, process, change);
-        }
-        let disk = &mut self.hosts[self.processes[process].host].disk;
-        disk.kept = Some(disk.writing.take());
-        self.report_written(process, change);
-        self.run_driver(process, None);
-    }
-
-    /// Tells the node that its record is stored.
-    fn report_written(&mut self, process: ProcessId, change: u64) {
-        let now = self.read_clocks(process);
-        self.processes[process].confirmed_at = self.now;
-        if let Some(node) = &mut self.processes[process].node {
-            node.seat_mut().handle_persisted(now, change);
-        }
-        self.judge_council(process);
     }
 }

@@ -5,7 +5,6 @@ use std::fmt::Write;
 
 use midge::Stats;
 
-use super::judge::Coverage;
 use super::observe::host_hash;
 use super::process::{HostId, ProcessId};
 use super::world::{Violation, World};
@@ -58,7 +57,6 @@ pub(crate) struct Totals {
     pub(crate) reconciliations: u64,
     pub(crate) overflows: u64,
     pub(crate) events_lost: u64,
-    pub(crate) council: Coverage,
 }
 
 impl Totals {
@@ -252,7 +250,6 @@ impl World {
         if self.totals.events_lost > 0 {
             return Err(Violation("events were lost though every one was read at once".into()));
         }
-        self.totals.council = self.judge.coverage();
         Ok(self.totals)
     }
 }

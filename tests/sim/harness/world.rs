@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
+use midge::council::Rule;
 use midge::limits::MTU_BYTES;
 use midge::rng::Rng;
 use midge::seal::Sealing;
@@ -15,11 +16,13 @@ use super::dialect::Received;
 use super::digests::Digests;
 use super::hostile::Recording;
 use super::judge::Judge;
+use super::locking::Requests;
 use super::machine::Capacity;
 use super::net::{Net, between};
 use super::process::{Host, HostId, Process, ProcessId, SOCKET_DATAGRAMS};
 use super::queue::{Action, Queue};
 use super::sealing::{Keys, decrypt};
+use super::store::Store;
 use super::trace::{Detail, Trace, describe_datagram};
 use super::truth::Equipment;
 use super::view::Totals;
@@ -55,7 +58,7 @@ pub(crate) struct Rules {
     pub(crate) ipv6: bool,
     pub(crate) lifeguard: bool,
     pub(crate) period_ms: u32,
-    /// How long a node must have been a member before it may become a voter.
+    /// How long a node must have been a member before a healthy voter gives way to it.
     pub(crate) eligible_after_ms: u32,
     /// If `true`, no node may declare a healthy, reachable node failed. If `false`, the simulator only counts these
     /// cases.
@@ -71,6 +74,8 @@ pub(crate) struct Rules {
     pub(crate) keys: Keys,
     /// The bounded clocks and the disks; `None`: the scenario has no council.
     pub(crate) council: Option<Equipment>,
+    /// The rule of the council that all nodes break. This needs the feature `mutants`.
+    pub(crate) mutant: Option<Rule>,
 }
 
 impl Default for Rules {
@@ -88,6 +93,7 @@ impl Default for Rules {
             drift_ppm: 0,
             keys: Keys::BySeed,
             council: None,
+            mutant: None,
         }
     }
 }
@@ -115,6 +121,8 @@ pub(crate) struct World {
     /// How many datagrams and bytes an attacker has sent.
     pub(crate) injected: (u64, u64),
     pub(crate) judge: Judge,
+    pub(crate) store: Store,
+    pub(crate) locks: Requests,
     /// How many sections and fields of a future protocol version the nodes have received in total. `dialect.rs` invents
     /// this version for tests.
     pub(crate) received_later: Rc<Cell<Received>>,
@@ -153,6 +161,8 @@ impl World {
             recording: None,
             injected: (0, 0),
             judge: Judge::default(),
+            store: Store::default(),
+            locks: Requests::default(),
             received_later: Rc::default(),
             events: BTreeMap::new(),
             changed: true,
@@ -171,11 +181,6 @@ impl World {
     pub(crate) fn add_hosts(&mut self, count: usize) -> HostId {
         let first = self.hosts.len();
         self.hosts.resize_with(first + count, Host::default);
-        if let Some(equipment) = self.rules.council {
-            for (id, host) in self.hosts.iter_mut().enumerate().skip(first) {
-                host.disk = equipment.disk(id);
-            }
-        }
         first
     }
 
@@ -241,7 +246,7 @@ impl World {
     /// Checks the leaders, then advances the time to `at`. If `at` is in the past, the time stays as it is.
     fn advance_to(&mut self, at: Micros) {
         let now = self.now.max(at);
-        self.judge_claims(now);
+        self.judge_leaders(now);
         self.totals.node_us += (now - self.now) * self.running;
         self.now = now;
     }
@@ -266,6 +271,8 @@ impl World {
             Action::Arrive { host, from, bytes } => self.arrive(host, from, bytes),
             Action::Read { process, from, bytes } => self.read(process, from, bytes),
             Action::Written { process, change } => self.finish_write(process, change),
+            Action::Call { process, call, is_awaited } => self.serve_call(process, &call, is_awaited),
+            Action::Answer { process, entry } => self.answer_call(process, entry),
             Action::Wake { process, token } => {
                 if self.processes[process].wake_token == token {
                     self.processes[process].wake_at = None;
@@ -307,11 +314,6 @@ impl World {
     }
 
     pub(crate) fn deliver(&mut self, process: ProcessId, from: Address, bytes: &[u8]) {
-        // A node also writes to voters that are no live members. What is due for them already is no answer.
-        let node = self.processes[process].node.as_ref();
-        if self.rules.council.is_some() && node.is_some_and(|it| !it.seat().has_live_member(from)) {
-            self.run_driver(process, None);
-        }
         let now = self.read_clocks(process);
         let Some(node) = &mut self.processes[process].node else { return };
         // A node that has left returns no error, but ignores the datagram. So `judge_seal` does not check the datagram.
@@ -342,11 +344,8 @@ impl World {
         node.handle_timeout(now);
         self.count_wake(process);
         self.run_driver(process, None);
-        let entry = &self.processes[process];
-        let Some(node) = &entry.node else { return };
-        // `run_driver` may have told the node that its record is stored. Then the next wake-up may be due at once.
-        let was_confirmed = entry.confirmed_at == self.now;
-        if !was_confirmed && node.poll_timeout().is_some_and(|at| at <= now) {
+        let Some(node) = &self.processes[process].node else { return };
+        if node.poll_timeout().is_some_and(|at| at <= now) {
             self.fail(process, "it is due again right after a wake-up");
         }
     }
@@ -358,7 +357,6 @@ impl World {
     /// length of this datagram. All answers to this address together must not be longer than the datagram. This is not
     /// checked in a sealed cluster: there, the node may answer with a hello, which may be longer.
     pub(crate) fn run_driver(&mut self, process: ProcessId, unproven: Option<(Address, usize)>) {
-        self.persist(process);
         let now = self.read_clocks(process);
         let mut sent = 0;
         let mut answered_bytes = 0;
@@ -367,7 +365,7 @@ impl World {
             sent += 1;
             let is_answer = unproven.is_some_and(|(from, _)| from == transmit.to)
                 && self.sealing.is_none()
-                && !is_about_locks_or_messages(&self.buffer[..transmit.len]);
+                && !is_for_another_part(&self.buffer[..transmit.len]);
             if is_answer {
                 answered_bytes += transmit.len;
             }
@@ -382,8 +380,11 @@ impl World {
             self.spare.push(bytes);
         }
         if self.rules.council.is_some() {
-            // In `poll_transmit`, a leader also carries out its own requests. They may change the council.
-            self.judge_council(process);
+            // In `poll_transmit`, a leader also carries out its own requests. They may change its record.
+            self.persist(process);
+            self.call_store(process);
+            self.note_role(process);
+            self.judge_locks(process);
         }
         if unproven.is_some_and(|(_, received)| answered_bytes > received) {
             self.fail(process, "it answers an unverified sender with more bytes than it got");
@@ -408,6 +409,9 @@ impl World {
             .as_mut()
             .is_some_and(|node| node.has_left() || is_stopping && node.may_stop(now));
         if is_done {
+            let seat = entry.node.as_ref().map(|it| it.seat());
+            let has_kept = seat.map(|it| (it.has_kept_vote(), it.has_kept_claim()));
+            self.hosts[entry.host].has_kept = has_kept.unwrap_or_default();
             self.stop(process);
         }
     }
@@ -434,9 +438,9 @@ impl World {
     }
 }
 
-/// Whether a datagram is about locks or messages. Such a datagram is never an answer to an unverified sender, because a
-/// node ignores the lock requests and the messages of such a sender.
-fn is_about_locks_or_messages(bytes: &[u8]) -> bool {
+/// Whether a datagram is for the council, locks or messages. It is then no answer to an unverified sender, because
+/// these parts get nothing from such a sender.
+fn is_for_another_part(bytes: &[u8]) -> bool {
     let datagram = wire::read(bytes);
     datagram.is_ok_and(|it| it.sections().any(|section| section.kind() >= kind::LOCK_REQUEST))
 }

@@ -2,15 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use midge::council::Constants;
 use midge::seal::Sealing;
 
 use super::council::{cluster_with_council, council_rules};
 use super::{JOIN_WITHIN, cluster_size, ms, pick_hosts, process_on, start_all};
-use crate::harness::council::{LEADER_WITHIN, VOTERS_WITHIN};
+use crate::harness::council::{EXIT_WITHIN, LEADER_WITHIN, VOTERS_WITHIN};
 use crate::harness::hostile::Recording;
 use crate::harness::{
-    Equipment, HostId, Keys, MS, Process, ProcessId, Rules, SECOND, Scope, Start, Violation, World,
+    Founds, HostId, Keys, MS, Process, ProcessId, Rules, SECOND, Scope, Start, Violation, World,
 };
 use crate::runner::{Outcome, Params, Report, Scenario, check, print_number};
 
@@ -36,7 +35,7 @@ pub(crate) fn check_attack() {
 }
 
 fn attack(params: Params) -> Outcome {
-    let rules = council_rules(Equipment::default());
+    let rules = council_rules(params);
     let mut world = World::new(
         params.seed,
         Rules { keys: Keys::Always(Sealing::Require), hostile: true, ..rules },
@@ -45,8 +44,7 @@ fn attack(params: Params) -> Outcome {
     world.add_hosts(count);
     let strangers = world.add_strangers(5);
     world.recording = Some(Recording::default());
-    let founder = world.start(0, &Start::founder());
-    world.found(founder, Constants::DEFAULT);
+    world.start(0, &Start { founds: Founds::Alone, ..Start::default() });
     start_all(&mut world, 1..count, &[0], 50 * MS)?;
     world.await_leader("founding", LEADER_WITHIN)?;
     world.await_voters("the first voters", VOTERS_WITHIN)?;
@@ -153,8 +151,8 @@ pub(crate) fn move_to_sealing() {
 }
 
 fn moves(params: Params) -> Outcome {
-    let rules = Rules { keys: Keys::Never, ..council_rules(Equipment::default()) };
-    let mut world = cluster_with_council(params, rules)?;
+    let rules = Rules { keys: Keys::Never, ..council_rules(params) };
+    let mut world = cluster_with_council(Params { nodes: cluster_size(params), ..params }, rules)?;
     let count = cluster_size(params);
     let mut report = Report::default();
     world.net.loss_ppm = 50_000;
@@ -165,7 +163,7 @@ fn moves(params: Params) -> Outcome {
             .then_some(())
             .ok_or_else(|| world.council_violation(&format!("{when}: another leader")))
     };
-    let leader_host = leader.map_or(0, |leader| world.processes[leader].host);
+    let leader_host = world.the_leader()?;
     let mut older = pick_hosts(&mut world, count, count / 3);
     older.retain(|host| *host != leader_host);
 
@@ -179,11 +177,8 @@ fn moves(params: Params) -> Outcome {
     world.run_for(20 * SECOND)?;
     check_leader(&mut world, "some accept sealed datagrams")?;
     for host in older {
-        let process = process_on(&world, host);
-        world.stop_and_return(process);
-        while world.processes[process].node.is_some() {
-            world.run_for(MS)?;
-        }
+        world.terminate(host, false);
+        world.await_exit(&[host], EXIT_WITHIN)?;
         world.start(host, &Start::with_seeds(&[leader_host]));
         world.run_for(SECOND)?;
     }

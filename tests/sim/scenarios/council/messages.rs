@@ -5,11 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use midge::Duration;
 use midge::message::{CallId, Failure};
 
-use super::faults;
 use crate::harness::{MS, Micros, ProcessId, SECOND, Violation, World};
 
-/// The time between two checks of the programs. During the faults, a random program sends a request about every ten
-/// checks.
+/// The time between two checks of the programs, after the faults.
 const STEP: Micros = 20 * MS;
 
 /// The timeout of a request. Without faults, the leader answers each request within this time.
@@ -17,33 +15,19 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The requests of all programs. The text of each request is its number.
 #[derive(Default)]
-pub(crate) struct Programs {
+pub(super) struct Programs {
     last_number: u32,
     open: BTreeMap<(ProcessId, CallId), u32>,
     /// The requests that a leader has taken.
     taken: BTreeSet<u32>,
     /// The requests that have failed, except with [`Failure::Lost`]. No leader may take them later.
     failed: BTreeSet<u32>,
-    answered: u64,
+    pub(super) answered: u64,
 }
 
-impl faults::Programs for Programs {
-    /// Runs the cluster until this time. Meanwhile, programs send requests.
-    fn run_until(&mut self, world: &mut World, until: Micros) -> Result<(), Violation> {
-        while world.now < until {
-            world.run_until(until.min(world.now + STEP), |_| false)?;
-            let processes: Vec<ProcessId> = world.healthy().collect();
-            if !processes.is_empty() && world.rng.below(10) == 0 {
-                let at = world.rng.below(processes.len() as u32) as usize;
-                self.send(world, processes[at]);
-            }
-            self.check(world)?;
-        }
-        Ok(())
-    }
-
+impl Programs {
     /// Waits until all requests are over. Then every node sends one more, which must be answered.
-    fn finish(&mut self, world: &mut World) -> Result<(), Violation> {
+    pub(super) fn finish(&mut self, world: &mut World) -> Result<(), Violation> {
         self.await_outcomes(world)?;
         let processes: Vec<ProcessId> = world.healthy().collect();
         let expected = self.answered + processes.len() as u64;
@@ -55,12 +39,6 @@ impl faults::Programs for Programs {
         Ok(())
     }
 
-    fn figure(&self) -> (&'static str, u64) {
-        ("answers", self.answered)
-    }
-}
-
-impl Programs {
     fn await_outcomes(&mut self, world: &mut World) -> Result<(), Violation> {
         let until = world.now + TIMEOUT.as_micros() + SECOND;
         while !self.open.is_empty() {
@@ -73,7 +51,7 @@ impl Programs {
         Ok(())
     }
 
-    fn send(&mut self, world: &mut World, process: ProcessId) {
+    pub(super) fn send(&mut self, world: &mut World, process: ProcessId) {
         self.last_number += 1;
         let text = self.last_number.to_le_bytes();
         let call = world.use_program(process, |it, now| it.messages.send(now, &text, TIMEOUT));
@@ -85,7 +63,7 @@ impl Programs {
 
     /// Checks that no request is taken twice. A request that has failed must not be taken at all, unless the error is
     /// [`Failure::Lost`].
-    fn check(&mut self, world: &mut World) -> Result<(), Violation> {
+    pub(super) fn check(&mut self, world: &mut World) -> Result<(), Violation> {
         let number_of = |text: &[u8]| text.first_chunk().map_or(0, |it| u32::from_le_bytes(*it));
         let (mut seen, mut outcomes) = (Vec::new(), Vec::new());
         for (process, entry) in world.processes.iter_mut().enumerate() {
