@@ -120,6 +120,11 @@ impl Claim {
         }
     }
 
+    /// Whether this node could lead if it were elected: it has the right, or would write the missing entry.
+    pub(super) fn lets_lead(&self, kernel: &Kernel, now: Instant) -> bool {
+        now < self.right(kernel) || self.entry().is_some_and(|it| it.state == EntryState::Missing)
+    }
+
     /// `D` in milliseconds, as the entry or the council says; 0 = for ever.
     pub(super) fn lease_ms(&self, kernel: &Kernel) -> u32 {
         let known = self.entry.lease_ms.or(kernel.constants().claim_lease_ms);
@@ -325,7 +330,7 @@ impl Claim {
         }
         self.draw_jitter(swim);
         let pause = self.period(kernel).scale(1, 10).min(NEWS_TIME);
-        self.paused_until = now.mono + pause + self.jitter.min(pause);
+        self.paused_until = self.called_at + pause + self.jitter.min(pause);
         let Some(text) = answer else { return Ok(()) };
         let entry = Entry::parse(text)?;
         let is_taken = !text.is_empty() && text == self.taking;

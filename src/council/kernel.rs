@@ -943,13 +943,11 @@ impl Kernel {
         })
     }
 
-    /// Drops the guests that are not ready, or all of them. Each first gets the heartbeat that it waits for.
+    /// Drops the guests that are not ready, or all of them. One that waits for its dismissal asks again.
     pub fn drop_guests(&mut self, now: Instant, keeps_ready: bool) {
         let State { configuration, version, .. } = &self.record.state;
         self.peers.retain(|it| {
-            configuration.contains(it.voter.id)
-                || it.is_due
-                || keeps_ready && it.is_ready(now, *version)
+            configuration.contains(it.voter.id) || keeps_ready && it.is_ready(now, *version)
         });
     }
 
@@ -1093,9 +1091,9 @@ impl Kernel {
         if sent + span >= peer.lease.mono {
             peer.lease = LeaseEnd { true_ns: beat.true_ns, mono: sent + span };
         }
-        (peer.round, peer.round_trip) = (peer.round.max(beat.round), now.since(sent));
-        if peer.round_trip.times(3) <= constants.lease() {
-            peer.quick_until = now + constants.patience();
+        peer.round = peer.round.max(beat.round);
+        if now.since(sent).times(3) <= constants.lease() {
+            (peer.round_trip, peer.quick_until) = (now.since(sent), now + constants.patience());
         }
     }
 

@@ -127,10 +127,10 @@ impl Council {
         if let Some(constants) = self.founding.run(kernel, swim, now) {
             kernel.found(now, draw_council(swim, 0, self.unix_secs), Term::ZERO, constants, false);
         }
-        let (own, right) = (swim.own_member(), claim.right(kernel));
-        let is_able = may_vote(&own) && now.mono < right;
+        let own = swim.own_member();
+        let is_able = may_vote(&own) && claim.lets_lead(kernel, now.mono);
         let (mood, standing) = (departure.mood(), members::standing(&own));
-        kernel.set_right(right);
+        kernel.set_right(claim.right(kernel));
         kernel.set_report(now, Report { mood, is_able, standing, has_window: false });
         kernel.handle_timeout(now);
 

@@ -259,7 +259,8 @@ impl World {
         }
         let mut out = format!("at {:.6} s, {what}\n", self.now as f64 / 1e6);
         for process in self.processes_that_run().into_iter().take(16) {
-            let _ = writeln!(out, "n{} {}", self.processes[process].host, self.describe_node(process));
+            let _ =
+                writeln!(out, "n{} {}", self.processes[process].host, self.describe_node(process));
         }
         Violation(out + &self.trace.excerpt(&[]))
     }

@@ -91,7 +91,10 @@ impl World {
                 let text = format!("it leads {} us before a client lease ends", until - now);
                 self.break_promise(process, text);
             } else if token < last_token || token == last_token && id != last_id {
-                self.break_promise(process, format!("its token is {token:x}, after {last_token:x}"));
+                self.break_promise(
+                    process,
+                    format!("its token is {token:x}, after {last_token:x}"),
+                );
             }
             let until = self.true_end(process, end).min(next);
             let judge = &mut self.judge;
@@ -128,7 +131,8 @@ impl World {
         let leader = node.seat().record().node;
         let end = LeaseEnd {
             mono: now + Duration::from_millis(for_ms.into()),
-            true_ns: window.map_or(NO_TRUE_TIME, |it| it.latest_ns() + i64::from(for_ms) * 1_000_000),
+            true_ns: window
+                .map_or(NO_TRUE_TIME, |it| it.latest_ns() + i64::from(for_ms) * 1_000_000),
         };
         self.judge.client_leases.push((leader, self.true_end(process, end)));
         self.note(self.processes[process].host, format_args!("leads for {for_ms} ms more"));

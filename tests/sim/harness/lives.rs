@@ -183,6 +183,7 @@ impl World {
             clock_start,
             drift_ppm,
             bounded_clock,
+            was_due_again: false,
             wake_at: None,
             wake_token: 0,
             incarnations: Vec::new(),

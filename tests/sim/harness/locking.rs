@@ -112,7 +112,8 @@ impl World {
     /// Lets the programs that are not paused release the locks that they hold.
     pub(crate) fn release_locks(&mut self) {
         for Request { process, id, lock } in self.locks.open.clone() {
-            if !self.processes[process].paused && self.held(Request { process, id, lock }).is_some() {
+            if !self.processes[process].paused && self.held(Request { process, id, lock }).is_some()
+            {
                 self.locks.open.retain(|it| (it.process, it.id) != (process, id));
                 self.use_locks(process, |locks, now| locks.release(now.mono, id));
             }
@@ -146,7 +147,10 @@ impl World {
             if holders.count() > slots.into() {
                 self.break_promise(process, format!("it holds {name}, which has too many holders"));
             } else if slots == 1 && std::mem::replace(&mut self.locks.last_token, token) > token {
-                self.break_promise(process, format!("its lock has token {token:x}, after {last:x}"));
+                self.break_promise(
+                    process,
+                    format!("its lock has token {token:x}, after {last:x}"),
+                );
             }
         }
         self.locks.open = open;

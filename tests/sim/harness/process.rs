@@ -132,6 +132,8 @@ pub(crate) struct Process {
     pub(crate) drift_ppm: i64,
     /// The bounded clock.
     pub(crate) bounded_clock: BoundedClock,
+    /// Whether the node was due again right after its last wake-up.
+    pub(crate) was_due_again: bool,
     pub(crate) wake_at: Option<Micros>,
     /// The number of the wake-up at `wake_at`. Wake-ups with earlier numbers are cancelled.
     pub(crate) wake_token: u64,

@@ -9,7 +9,7 @@ use super::world::World;
 use super::{MS, Micros, SECOND};
 
 /// A call fails after this time at the latest.
-const TIMEOUT: Micros = 10 * SECOND;
+const TIMEOUT: Micros = 5 * SECOND;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Hindrance {

@@ -271,7 +271,9 @@ impl World {
             Action::Arrive { host, from, bytes } => self.arrive(host, from, bytes),
             Action::Read { process, from, bytes } => self.read(process, from, bytes),
             Action::Written { process, change } => self.finish_write(process, change),
-            Action::Call { process, call, is_awaited } => self.serve_call(process, &call, is_awaited),
+            Action::Call { process, call, is_awaited } => {
+                self.serve_call(process, &call, is_awaited)
+            }
             Action::Answer { process, entry } => self.answer_call(process, entry),
             Action::Wake { process, token } => {
                 if self.processes[process].wake_token == token {
@@ -345,7 +347,9 @@ impl World {
         self.count_wake(process);
         self.run_driver(process, None);
         let Some(node) = &self.processes[process].node else { return };
-        if node.poll_timeout().is_some_and(|at| at <= now) {
+        // One part of a node may give work to another one, which has had its turn.
+        let is_due = node.poll_timeout().is_some_and(|at| at <= now);
+        if std::mem::replace(&mut self.processes[process].was_due_again, is_due) && is_due {
             self.fail(process, "it is due again right after a wake-up");
         }
     }

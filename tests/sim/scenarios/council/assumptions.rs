@@ -85,7 +85,10 @@ fn a1_voters_are_copied(params: Params) -> Outcome {
 
 /// The leader's machine is paused without a report, and some monotonic clocks are far too fast or slow.
 fn a2_clocks_stand_still_or_race(params: Params) -> Outcome {
-    let rules = Rules { council: Some(Equipment { window_us: 0, ..Equipment::default() }), ..council_rules(params) };
+    let rules = Rules {
+        council: Some(Equipment { window_us: 0, ..Equipment::default() }),
+        ..council_rules(params)
+    };
     let mut world = cluster_with_council(params, rules)?;
     world.judge.tolerated = Some(0);
     for _ in 0..4 {
@@ -133,13 +136,14 @@ fn a4_founders_are_cut_off(params: Params) -> Outcome {
     for first in [0, 3] {
         let seeds = [first, first + 1, first + 2, 3 - first];
         let start = Start { founds: Founds::Alone, ..Start::with_seeds(&seeds) };
-        (first..first + 3).for_each(|host| drop(world.start(host, &start)));
+        (first..first + 3).for_each(|host| _ = world.start(host, &start));
         pause(&mut world, 10 * SECOND)?;
     }
     world.run_for(20 * SECOND)?;
     if params.seed % 4 < 2 {
         world.kill(1);
         world.kill(2);
+        world.run_for(3 * SECOND)?;
     }
     heal(world, true)
 }
@@ -162,7 +166,10 @@ fn a5_store_is_split_or_rolled_back(params: Params) -> Outcome {
 
 /// All machines are replaced by ones whose clocks are a year behind. Then some former ones return.
 fn a6_founder_has_a_clock_in_the_past(params: Params) -> Outcome {
-    let rules = Rules { council: Some(Equipment { window_us: 0, ..Equipment::default() }), ..council_rules(params) };
+    let rules = Rules {
+        council: Some(Equipment { window_us: 0, ..Equipment::default() }),
+        ..council_rules(params)
+    };
     let mut world = cluster_with_council(params, rules)?;
     world.judge.tolerated = Some(0);
     let token = world.judge.token();

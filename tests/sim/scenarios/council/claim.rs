@@ -167,7 +167,8 @@ fn fleet_leaves_to_zero_and_returns(params: Params) -> Outcome {
 }
 
 pub(super) fn last_leader_waits_for_its_clients(params: Params) -> Outcome {
-    let constants = Constants { claim_lease_ms: Some(CLAIM_LEASE_MS), ..Constants::of_lease(20_000) };
+    let constants =
+        Constants { claim_lease_ms: Some(CLAIM_LEASE_MS), ..Constants::of_lease(20_000) };
     let start = |_| Start { constants, founds: Founds::ByClaim, ..Start::default() };
     let mut world = cluster_of(params, council_rules(params), start)?;
     let is_granted = world.grant_client_lease(world.on(0), 15_000);
@@ -206,7 +207,7 @@ fn council_gets_a_claim_later(params: Params) -> Outcome {
     let council = world.node(0).record().council;
     for host in 0..params.nodes {
         world.terminate(host, false);
-        world.await_exit(&[host], 7 * SECOND)?;
+        world.await_exit(&[host], EXIT_WITHIN)?;
         world.start(host, &claimer(params.nodes, CLAIM_LEASE_MS));
         world.run_for(3 * SECOND)?;
         world.await_leader("during the restarts", LEADER_WITHIN)?;
@@ -233,7 +234,8 @@ fn entries_of_version_0_1_are_taken_over(params: Params) -> Outcome {
     let mut world = hosts(params, council_rules(params));
     world.store.entry = entry;
     start_each(&mut world, |_| claimer(params.nodes, CLAIM_LEASE_MS))?;
-    let waited = world.await_leader("founding", if waits { HEALED_WITHIN } else { LEADER_WITHIN })?;
+    let waited =
+        world.await_leader("founding", if waits { HEALED_WITHIN } else { LEADER_WITHIN })?;
     world.take_longest_gap();
     world.ensure(waits == (waited > 60 * SECOND), "a challenge unless it has ended")?;
     world.ensure(world.judge.token() > least, "a greater token")?;

@@ -112,7 +112,7 @@ fn grow_and_shrink(params: Params, within: Micros, leaves: bool) -> Outcome {
     let mut report = Report::default();
     world.add_hosts(params.nodes - 2);
     let new: Vec<HostId> = (2..params.nodes).collect();
-    spread(&mut world, &new, 2 * SECOND, |world, host| drop(world.start(host, &plain(2, host))))?;
+    spread(&mut world, &new, 2 * SECOND, |world, host| _ = world.start(host, &plain(2, host)))?;
     report.figure("grown_ms", ms(world.await_voters("growth", VOTERS_WITHIN)?));
     let pause = world.between(0, 15 * SECOND);
     world.run_for(pause)?;

@@ -208,6 +208,8 @@ pub(super) fn forced_recovery_waits_for_the_lease_of_a_lost_leader(params: Param
     world.terminate(0, true);
     world.await_exit(&[0], 3 * SECOND)?;
     world.await_voters("one voter", VOTERS_WITHIN)?;
+    // The survivor has been a voter. Its promise ends meanwhile.
+    world.run_for(70 * SECOND)?;
     let (leader, survivor) = (world.the_leader()?, world.non_voters()[0]);
     let is_granted = world.grant_client_lease(world.on(leader), 55_000);
     world.ensure(is_granted, "a client lease")?;

@@ -12,6 +12,7 @@ scenarios! {
     members_know_and_lose_the_leader: 3 of 30;
     nodes_without_their_required_clock_do_not_vote: 4 of 5;
     idle_voters_send_little: 2 of 3;
+    idle_members_get_no_heartbeats: 2 of 10;
 }
 
 fn kill_leaders(params: Params, write_us: Option<(Micros, Micros)>, within: Micros) -> Outcome {
@@ -72,16 +73,16 @@ fn members_know_and_lose_the_leader(params: Params) -> Outcome {
     let all_know = |world: &World, leader| {
         world.healthy_hosts().iter().all(|it| world.leader_of(*it) == leader)
     };
-    let (leader, voters) = (world.the_leader()?, world.voters());
+    let leader = world.the_leader()?;
     world.kill(leader);
     world.await_leader("after the kill", LEADER_WITHIN)?;
     let known = world.until("all know", 3 * SECOND, |it| all_know(it, it.leader()))?;
     report.figure("known_ms", ms(known));
     // The leader runs on, without a quorum.
-    let last = follower(&mut world)?;
-    let last = voters.into_iter().find(|it| *it != leader && !world.leads(*it)).unwrap_or(last);
+    let last = follower_beside(&world, leader);
     world.kill(last);
-    report.figure("lost_ms", ms(world.until("all know none", 5 * SECOND, |it| all_know(it, None))?));
+    report
+        .figure("lost_ms", ms(world.until("all know none", 5 * SECOND, |it| all_know(it, None))?));
     world.restart(last);
     world.await_voters("after the restart", VOTERS_WITHIN)?;
     world.voters().into_iter().for_each(|it| world.kill(it));
@@ -124,5 +125,18 @@ fn idle_voters_send_little(params: Params) -> Outcome {
     let sent = world.measure_traffic(120 * SECOND)?.mean_bytes_per_s * params.nodes as u64;
     report.figure("bytes_per_s", sent);
     world.ensure(sent <= 1_900, &format!("at most 1,900 B/s, not {sent}"))?;
+    settle(world, report)
+}
+
+fn idle_members_get_no_heartbeats(params: Params) -> Outcome {
+    let rules = Rules { keys: Keys::Never, ..council_rules(params) };
+    let (mut world, mut report) = (cluster_with_council(params, rules)?, Report::default());
+    world.run_for(60 * SECOND)?;
+    world.measure_traffic(120 * SECOND)?;
+    for host in world.non_voters() {
+        let sent = world.processes[world.on(host)].meter.bytes / 120;
+        report.figure("bytes_per_s", sent);
+        world.ensure(sent <= 118, &format!("at most 118 B/s, as without a council, not {sent}"))?;
+    }
     settle(world, report)
 }

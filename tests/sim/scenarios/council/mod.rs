@@ -97,7 +97,7 @@ fn hosts(params: Params, rules: Rules) -> World {
 /// Starts a node on each host within 100 ms.
 fn start_each(world: &mut World, start: impl Fn(HostId) -> Start) -> Result<(), Violation> {
     let all: Vec<HostId> = (0..world.hosts.len()).collect();
-    spread(world, &all, 100 * MS, |world, host| drop(world.start(host, &start(host))))
+    spread(world, &all, 100 * MS, |world, host| _ = world.start(host, &start(host)))
 }
 
 /// Does something to each of these hosts, at random instants within this time.
@@ -168,6 +168,12 @@ fn follower(world: &mut World) -> Result<HostId, Violation> {
     let leader = world.the_leader()?;
     let follower = world.voters().into_iter().find(|it| *it != leader);
     follower.ok_or_else(|| world.council_violation("the leader is the only voter"))
+}
+
+/// A voter that neither leads nor is the `lost` one.
+fn follower_beside(world: &World, lost: HostId) -> HostId {
+    let follower = world.voters().into_iter().find(|it| *it != lost && !world.leads(*it));
+    follower.expect("there are three voters")
 }
 
 /// One of these hosts.

@@ -33,7 +33,12 @@ fn leader_that_ignores_a_challenge_leads_beside_the_next() {
 
 #[test]
 fn takeover_that_does_not_wait_makes_two_leaders() {
-    expect_found(Rule::AwaitClaimLease, claim::leader_whose_writes_fail_is_replaced, 5, TWO_LEADERS);
+    expect_found(
+        Rule::AwaitClaimLease,
+        claim::leader_whose_writes_fail_is_replaced,
+        5,
+        TWO_LEADERS,
+    );
 }
 
 #[test]

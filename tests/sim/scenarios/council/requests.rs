@@ -108,7 +108,8 @@ fn repeated_change_undoes_no_later_one(params: Params) -> Outcome {
 fn lease_and_promise_change_in_steps(params: Params) -> Outcome {
     let mut world = cluster(params)?;
     let host = world.non_voters()[0];
-    let both = |lease, promise| change(|it| (it.lease_ms, it.promise_ms) = (Some(lease), Some(promise)));
+    let both =
+        |lease, promise| change(|it| (it.lease_ms, it.promise_ms) = (Some(lease), Some(promise)));
     expect(&mut world, host, both(100, 1_500), Some(Err(ChangeError::Invalid)))?;
     expect(&mut world, host, both(8_000, 9_000), Some(Err(ChangeError::TooSoon)))?;
     expect(&mut world, host, both(1_000, 9_000), Some(Ok(())))?;

@@ -58,8 +58,25 @@ enum Fault {
 const KINDS: [Fault; 19] = {
     use Fault::*;
     [
-        Kill, Blackout, Terminate, TerminateMany, Pause, Freeze, Walls, Weather, Clock, SlowDisk,
-        StalledDisk, FullDisk, LostDisk, Move, Store, Transfer, Change, Job, Forget,
+        Kill,
+        Blackout,
+        Terminate,
+        TerminateMany,
+        Pause,
+        Freeze,
+        Walls,
+        Weather,
+        Clock,
+        SlowDisk,
+        StalledDisk,
+        FullDisk,
+        LostDisk,
+        Move,
+        Store,
+        Transfer,
+        Change,
+        Job,
+        Forget,
     ]
 };
 
@@ -156,7 +173,9 @@ impl Storm {
                     }
                     world.resume(process);
                 }
-                End::Clock(process, width) => world.processes[process].bounded_clock.width_us = width,
+                End::Clock(process, width) => {
+                    world.processes[process].bounded_clock.width_us = width
+                }
             }
         }
         self.world.run_until(until, |_| false).map(drop)
@@ -235,7 +254,8 @@ impl Storm {
             Fault::Weather => {
                 world.net.loss_ppm = pick(world, &[0, 0, 50_000, 300_000]);
                 world.net.duplicate_ppm = pick(world, &[0, 100_000]);
-                (world.net.late_ppm, world.net.late_us) = (pick(world, &[0, 20_000, 200_000]), span);
+                (world.net.late_ppm, world.net.late_us) =
+                    (pick(world, &[0, 20_000, 200_000]), span);
                 world.net.latency_us = (100, pick(world, &[MS, MS, 30 * MS, 200 * MS]));
             }
             Fault::Clock => {
@@ -267,7 +287,8 @@ impl Storm {
             Fault::Store => {
                 world.store.down_until = if is_heads { world.now + span } else { 0 };
                 world.store.delay_us = (MS, pick(world, &[10 * MS, 100 * MS, SECOND, 4 * SECOND]));
-                (world.store.failure_ppm, world.store.late_us) = (pick(world, &[0, 400_000]), longest);
+                (world.store.failure_ppm, world.store.late_us) =
+                    (pick(world, &[0, 400_000]), longest);
             }
             Fault::Transfer => drop(world.ask(host, LeaderRequest::Transfer { to: NOBODY })),
             Fault::Change => {
@@ -335,7 +356,8 @@ impl Storm {
 fn needs_operator(world: &World) -> Option<HostId> {
     let hosts = world.healthy_hosts();
     let record = |host: &HostId| world.node(*host).record();
-    let newest = *hosts.iter().max_by_key(|it| (record(it).council.recoveries, record(it).state.version))?;
+    let newest =
+        *hosts.iter().max_by_key(|it| (record(it).council.recoveries, record(it).state.version))?;
     let Record { council, state, .. } = record(&newest);
     let runs = |id| hosts.iter().any(|it| (record(it).council, record(it).node) == (*council, id));
     let is_named = world.store.entry.starts_with(&format!("{:016x}", council.id));

@@ -99,19 +99,16 @@ fn forgotten_voter_loses_its_seat(params: Params) -> Outcome {
     end(world)
 }
 
-fn follower_beside(world: &World, lost: HostId) -> HostId {
-    world.voters().into_iter().find(|it| *it != lost && !world.leads(*it)).unwrap_or(lost)
-}
-
 /// The first zone starts alone. In the end, the loss of any zone leaves a leader.
 fn votes_spread_over_zones(params: Params) -> Outcome {
     let zone = |host: HostId| host / 3 % 3;
-    let start = |host| {
-        Start { tags: ["zone=a", "zone=b", "zone=c"][zone(host)], ..plain(params.nodes, host) }
+    let start = |host| Start {
+        tags: ["zone=a", "zone=b", "zone=c"][zone(host)],
+        ..plain(params.nodes, host)
     };
     let mut world = cluster_of(Params { nodes: 3, ..params }, council_rules(params), start)?;
     world.add_hosts(params.nodes - 3);
-    (3..params.nodes).for_each(|host| drop(world.start(host, &start(host))));
+    (3..params.nodes).for_each(|host| _ = world.start(host, &start(host)));
     world.throughout("young members wait", 29 * SECOND, |it| it.voters() == [0, 1, 2])?;
     world.until("a vote in each zone", 10 * SECOND, |it| {
         it.voters().into_iter().map(zone).eq(0..3) && it.is_council_complete()
