@@ -63,8 +63,8 @@ impl fmt::Display for NeverLeads {
                  --state-dir DIR, or run the job on another node"
             }
             Self::Tagged => {
-                "this node can never lead, because it has the tag voter=never; remove that tag or --voter never, \
-                 or run the job on another node"
+                "this node can never lead, because it has the tag voter=never; remove the tag or the option \
+                 --voter never, or run the job on another node"
             }
         })
     }
