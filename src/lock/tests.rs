@@ -34,7 +34,7 @@ struct Cluster {
     nodes: Vec<(Box<Leader<16>>, Holder<8>)>,
     /// The index of the leader in `nodes`, its term, and the address of the previous leader.
     leadership: Option<(usize, u64, Address)>,
-    /// Until this instant, the leader is elected, but its claim has not begun: see [`Claim::has_begun`].
+    /// Until this instant, the leader is elected, but has no claim yet.
     claim_start: Instant,
     /// Nodes that can neither send nor receive.
     disconnected: Vec<usize>,
@@ -78,9 +78,9 @@ impl Cluster {
 
     fn claim(&self, node: usize) -> Option<Claim> {
         let (_, term, previous_leader) = self.leadership.filter(|(leader, ..)| *leader == node)?;
-        let has_begun = self.claim_start <= self.now;
         let version = Version { term: Term::from_token(term)?, seq: term };
-        Some(Claim { has_begun, version, constants: Constants::DEFAULT, previous_leader })
+        let claim = Claim { version, constants: Constants::DEFAULT, previous_leader };
+        (self.claim_start <= self.now).then_some(claim)
     }
 
     fn run(&mut self, ms: u64) {

@@ -31,7 +31,6 @@ impl<const N: usize> Node<N> {
         kernel.lease(now).ok()?;
         let (version, constants) = (kernel.committed(), *kernel.constants());
         Some(Claim {
-            has_begun: true,
             version,
             constants,
             previous_leader: locks.previous_leader(),

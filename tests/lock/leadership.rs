@@ -53,12 +53,8 @@ impl Leadership {
     }
 
     pub(crate) fn claim(&self, node: usize, now_ns: i64, drift_ppm: u32) -> Option<Claim> {
-        let is_elected = self.node == node && now_ns < self.ends_ns;
-        is_elected.then_some(Claim {
-            // `false` = the new leader still waits until the previous leader's client leases are over. It has a claim
-            // during this wait only if the previous leader has released its leadership. In these walks, each leader
-            // does so.
-            has_begun: self.starts_ns <= now_ns,
+        let leads = self.node == node && (self.starts_ns..self.ends_ns).contains(&now_ns);
+        leads.then_some(Claim {
             version: Version { term: self.term, seq: self.seq },
             constants: Constants { drift_ppm, ..Constants::DEFAULT },
             previous_leader: self.previous_leader,

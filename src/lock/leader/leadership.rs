@@ -18,17 +18,13 @@ pub(super) enum Start {
 
 #[derive(Debug)]
 pub(super) struct Leadership {
-    /// The term of this node's last [`Claim`], even if that claim never began. `None` = the node has had no claim since
-    /// it started, or since a disruption.
+    /// The term of this node's last [`Claim`]. `None` = it has had none since its start, or since a disruption.
     pub(super) term: Option<Term>,
-    /// Whether the node had a claim that had begun, at the last call of `update`.
+    /// Whether the node had a claim at the last call of `update`.
     pub(super) is_leading: bool,
     /// When all leases that earlier leaders granted are over.
     wait_end: Promise,
     is_waiting: bool,
-    /// Whether the next `update` restarts the wait. The wait counts from the moment when the claim begins, so each
-    /// `update` restarts it until then.
-    restarts_wait: bool,
     /// When the node next checks whether the wait is over.
     next_check: Instant,
     /// How long a lease lasts for its holder.
@@ -41,7 +37,6 @@ impl Leadership {
         is_leading: false,
         wait_end: Promise::NONE,
         is_waiting: false,
-        restarts_wait: false,
         next_check: Instant::ZERO,
         lease_length: Duration::ZERO,
     };
@@ -54,25 +49,18 @@ impl Leadership {
         claim: Option<&Claim>,
         rules: Rules,
     ) -> Option<Start> {
-        let is_leading = claim.is_some_and(|claim| claim.has_begun);
-        let was_leading = core::mem::replace(&mut self.is_leading, is_leading);
+        let was_leading = core::mem::replace(&mut self.is_leading, claim.is_some());
         let claim = claim?;
         self.lease_length = lease_time_for_holder(&claim.constants, rules);
         let term = claim.version.term;
         let is_known = self.term == Some(term) || self.is_followed_by(term, rules);
         self.term = Some(term);
-        if !is_known {
-            self.is_waiting = rules.contains(Rule::WaitForLeases);
-            self.restarts_wait = true;
+        if is_known {
+            return (!was_leading).then_some(Start::Resumed);
         }
-        if self.restarts_wait {
-            self.wait_end = lease_end_for_leader(now, Rules::ALL);
-            self.restarts_wait = !is_leading;
-        }
-        match is_known {
-            true => (is_leading && !was_leading).then_some(Start::Resumed),
-            false => Some(Start::Anew),
-        }
+        self.is_waiting = rules.contains(Rule::WaitForLeases);
+        self.wait_end = lease_end_for_leader(now, Rules::ALL);
+        Some(Start::Anew)
     }
 
     /// Whether `term` comes right after the term of this node's last claim. If so, no other node can have led in
@@ -82,10 +70,9 @@ impl Leadership {
         self.term.is_some_and(is_next)
     }
 
-    /// Ends the wait if the leases of earlier leaders are over. Returns whether this call has ended it. A claim that
-    /// has never begun ends no wait: the earlier leader may still have renewed leases.
+    /// Ends the wait if the leases of earlier leaders are over. Returns whether this call has ended it.
     pub(super) fn end_wait(&mut self, now: &Now, rules: Rules) -> bool {
-        if !self.is_waiting || self.restarts_wait {
+        if !self.is_waiting {
             return false;
         }
         match leader_waits_until(&self.wait_end, now, rules) {
@@ -110,6 +97,6 @@ impl Leadership {
 
     /// When the wait may be over.
     pub(super) const fn poll_timeout(&self) -> Instant {
-        if self.is_waiting && !self.restarts_wait { self.next_check } else { Instant::FAR_FUTURE }
+        if self.is_waiting { self.next_check } else { Instant::FAR_FUTURE }
     }
 }

@@ -29,10 +29,6 @@ use tokens::Tokens;
 /// `docs/locks.md`).
 #[derive(Clone, Copy, Debug)]
 pub struct Claim {
-    /// `false` = this node is elected, but waits until the [client leases](crate::Node::grant_client_lease) of the
-    /// previous leader are over. During this wait, that leader may still grant locks if it has not released its
-    /// leadership. In this case, pass `None` instead of a claim.
-    pub has_begun: bool,
     /// The committed version of the replicated state, proposed in the present term.
     pub version: Version,
     /// The constants of the council.

@@ -51,7 +51,6 @@ mod tests {
     fn claim(seq: u64) -> Claim {
         let version = Version { term: Term::ZERO, seq };
         Claim {
-            has_begun: true,
             version,
             constants: Constants::DEFAULT,
             previous_leader: Address::NONE,

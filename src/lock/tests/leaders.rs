@@ -88,7 +88,7 @@ fn request_that_came_before_the_claim_of_a_new_leader_is_repeated_soon() {
 }
 
 /// A former leader must not exit while `is_needed` is true, because the next leader may still ask for its table of
-/// locks. The next leader asks even before its claim begins: see rule 7 of `docs/locks.md`.
+/// locks.
 #[test]
 fn former_leader_is_needed_while_the_next_one_may_ask_for_its_table() {
     for is_asked in [true, false] {
@@ -99,7 +99,6 @@ fn former_leader_is_needed_while_the_next_one_may_ask_for_its_table() {
         assert!(!is_needed(&cluster), "it still leads");
         cluster.disconnected.push(2);
         cluster.elect(2, 8, address(0));
-        cluster.claim_start = cluster.now + Duration::from_millis(1_000);
         cluster.run(20);
         assert!(is_needed(&cluster));
         if !is_asked {
@@ -113,9 +112,7 @@ fn former_leader_is_needed_while_the_next_one_may_ask_for_its_table() {
         assert!(!is_needed(&cluster));
         cluster.disconnected.push(0);
         let id = cluster.acquire(3, "b", 1);
-        cluster.run(800);
-        assert_eq!(cluster.token(3, id), None, "the claim has not begun");
-        cluster.run(400);
+        cluster.run(100);
         assert!(cluster.token(3, id).is_some() && cluster.token(1, held).is_some());
         cluster.run(LEASE_MS);
         assert_eq!(cluster.nodes[0].0.poll_timeout(), Instant::FAR_FUTURE, "nothing is due");
@@ -183,7 +180,7 @@ fn leader_that_booted_after_requests_began_to_wait_keeps_their_order() {
     leader.init((1, 2), Rules::ALL);
     let version = Version { term: Term::from_token(7).unwrap(), seq: 7 };
     let (constants, previous_leader) = (Constants::DEFAULT, Address::NONE);
-    let claim = Claim { has_begun: true, version, constants, previous_leader };
+    let claim = Claim { version, constants, previous_leader };
     let mut now = Now { mono: Instant::from_micros(1_000_000), window: None };
     leader.handle_timeout(&now, Some(&claim));
     now.mono += LEASE + Duration::from_millis(10);
@@ -222,29 +219,6 @@ fn leader_that_missed_a_term_waits_anew() {
     assert_eq!(cluster.token(2, other), None);
     cluster.run(200);
     assert!(cluster.token(2, other).is_some() && cluster.token(1, held).is_some());
-}
-
-/// Node 2 is elected in term 8, but its claim never begins. So its table may lack leases that node 0 has renewed, and
-/// node 3, which leads in term 9, must not inherit this table.
-#[test]
-fn leader_whose_claim_never_began_hands_on_no_table() {
-    let mut cluster = Cluster::led(4);
-    let held = cluster.acquire(1, "a", 1);
-    cluster.run(10);
-    assert!(cluster.token(1, held).is_some());
-    cluster.disconnected.push(0);
-    cluster.elect(2, 8, address(0));
-    cluster.claim_start = cluster.now + Duration::from_millis(10);
-    cluster.run(5);
-    cluster.leadership = None;
-    cluster.disconnected.push(1);
-    cluster.run(LEASE_MS + 100);
-    cluster.elect(3, 9, address(2));
-    let same = cluster.acquire(2, "a", 1);
-    cluster.run(LEASE_MS - 100);
-    assert_eq!(cluster.token(2, same), None, "another node may hold the lock");
-    cluster.run(200);
-    assert!(cluster.token(2, same).is_some());
 }
 
 /// The clocks of node 1 stand still while its lock passes on. It resumes while a new leader accepts all leases.
