@@ -7,7 +7,7 @@ use heapless::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::SILENCE;
-use super::configuration::{Configuration, Voter, Voters, contains};
+use super::configuration::{Configuration, Voter, Voters, contains, is_majority};
 use super::constants::Constants;
 use super::lease::{LeaseEnd, NO_TRUE_TIME, Now, Promise, later};
 use super::message::{Ack, Append, Beat, Body, Message, Mood, Report};
@@ -399,7 +399,8 @@ impl Kernel {
                 self.handle_vote(now, from, term, *version, *is_transfer);
             }
             Body::Voted { candidate } => {
-                if (term, *candidate) == (self.record.term, self.record.node)
+                let is_meant = (term, *candidate) == (self.record.term, self.record.node);
+                if (is_meant || !self.follows(Rule::MatchVote))
                     && let Some(peer) = self.peer_mut(from.id)
                 {
                     peer.has_voted = true;
@@ -428,10 +429,9 @@ impl Kernel {
             return Some((Voter { id: NOBODY, address }, self.message(Body::Voted { candidate })));
         }
         let me = self.record.node;
-        let peer = self
-            .peers
-            .iter_mut()
-            .find(|it| it.voter.id != me && (it.is_due || it.owes_pre_vote))?;
+        let is_next = |it: &Peer| it.is_due && self.may_ask(it) || it.owes_pre_vote;
+        let at = self.peers.iter().position(|it| it.voter.id != me && is_next(it))?;
+        let peer = &mut self.peers[at];
         let is_due = core::mem::take(&mut peer.is_due);
         peer.owes_pre_vote &= is_due;
         let peer = *peer;
@@ -461,7 +461,9 @@ impl Kernel {
             Err(NoLease::NotCommitted)
         } else if self.lacks_clock(now) {
             Err(NoLease::NoClock)
-        } else if !end.is_ahead(&self.usable(now)) {
+        } else if !end.is_ahead(&self.usable(now))
+            || self.settings.require_clock && end.true_ns == NO_TRUE_TIME
+        {
             Err(NoLease::NotAcknowledged)
         } else if now.mono >= self.right_until {
             Err(NoLease::NoRight)
@@ -661,11 +663,8 @@ impl Kernel {
     }
 
     fn campaign(&mut self, now: &Now, is_transfer: bool) {
-        // A transfer releases only the promises up to its own term. In a later one, another node may lead already.
-        let is_next = self.has_seen_commit && !is_transfer
-            || is_transfer && self.follows(Rule::TransferInNextTerm);
         let next = self.record.term.next();
-        self.enter(now, if is_next { next } else { next.at_least(self.clock_term) });
+        self.enter(now, if self.has_seen_commit { next } else { next.at_least(self.clock_term) });
         self.record.voted_for = self.record.node;
         (self.role, self.is_transferee) = (Role::Candidate, is_transfer);
         self.take_turn_after(now.mono + self.constants().patience());
@@ -714,7 +713,13 @@ impl Kernel {
     }
 
     fn has_quorum(&self, agrees: &dyn Fn(&Peer) -> bool) -> bool {
-        self.record.state.configuration.has_quorum(&|it| self.peer(it.id).is_some_and(agrees))
+        let agrees = |it: &Voter| self.peer(it.id).is_some_and(agrees);
+        let configuration = &self.record.state.configuration;
+        if self.follows(Rule::BothMajorities) {
+            configuration.has_quorum(&agrees)
+        } else {
+            is_majority(&configuration.old, &agrees)
+        }
     }
 
     fn enter(&mut self, now: &Now, term: Term) {
@@ -752,8 +757,8 @@ impl Kernel {
         if term > self.record.term {
             self.enter(now, term);
         }
-        if let Some(state) =
-            append.state.as_ref().filter(|it| it.version > self.record.state.version)
+        if let Some(state) = &append.state
+            && (state.version > self.record.state.version || !self.follows(Rule::TakeNewer))
         {
             self.record.state = state.clone();
             self.note_change();
@@ -798,6 +803,7 @@ impl Kernel {
         if let Some(window) = now.window {
             let longest = later(window.latest_ns(), self.constants().promise());
             self.promise.true_ns = self.promise.true_ns.min(longest);
+            self.told.true_ns = self.told.true_ns.min(longest);
         }
         if !self.promise.lasts(&now) {
             self.promise = Promise::NONE;
@@ -860,7 +866,7 @@ impl Kernel {
     /// Asks the voters whether this node still leads; `None` if it does not by its own clocks.
     pub fn confirm(&mut self, now: &Now) -> Option<Round> {
         self.lease(now).ok()?;
-        self.leadership.round += 1;
+        self.leadership.round += u64::from(self.follows(Rule::ConfirmAnew));
         let round = Round { term: self.record.term, number: self.leadership.round };
         self.beat(now);
         Some(round)
@@ -976,10 +982,10 @@ impl Kernel {
     }
 
     fn lead(&mut self, now: &Now) {
-        let Leadership { elected_at, proposed_at, lease, released_at, committed, .. } =
-            self.leadership;
+        let Leadership { proposed_at, lease, released_at, committed, .. } = self.leadership;
         let constants = self.constants();
-        if now.mono > lease.mono.max(elected_at) + constants.lease()
+        // A new leader, or one with new voters, may not have had a lease yet.
+        if now.mono > lease.mono.max(proposed_at) + constants.lease()
             || committed != self.record.state.version && now.mono > proposed_at + COMMIT_TIMEOUT
             || released_at != Instant::ZERO && now.mono > released_at + constants.patience()
         {
@@ -1026,11 +1032,24 @@ impl Kernel {
         beat
     }
 
+    /// Whether this peer may get a request now. A guest that gets no state must not lag: it could still learn an outdated
+    /// `P`, and a restart would then cut its promise short.
+    fn may_ask(&self, peer: &Peer) -> bool {
+        let State { version, configuration, .. } = &self.record.state;
+        let committed = self.leadership.committed;
+        configuration.contains(peer.voter.id)
+            || committed == *version
+            || self.has_committed() && peer.stored >= committed
+            || !self.follows(Rule::PromiseWithState)
+    }
+
     fn heartbeat(&mut self, now: &Now, to: &Peer) -> Body {
         let beat = self.ask_for_promise(now);
         let (state, leadership) = (&self.record.state, &self.leadership);
         let has_vote = state.configuration.contains(to.voter.id);
         let is_committed = leadership.committed == state.version;
+        // Rule 5: a removed voter may still be needed for the version that removes it.
+        let may_know = has_vote || is_committed || !self.follows(Rule::CommittedForGuests);
         let may_go = if has_vote {
             leadership.dismisses_voters && to.report.mood == Mood::Stops
         } else {
@@ -1042,9 +1061,7 @@ impl Kernel {
             leads: self.lease(now).is_ok(),
             elects: to.voter.id == leadership.successor && leadership.released_at != Instant::ZERO,
             dismisses: if may_go { to.report.mood } else { Mood::Stays },
-            // Rule 5: a removed voter may still be needed for the version that removes it.
-            state: (to.stored != state.version && (has_vote || is_committed))
-                .then(|| state.clone()),
+            state: (to.stored != state.version && may_know).then(|| state.clone()),
         })
     }
 
@@ -1110,7 +1127,13 @@ impl Kernel {
         }
         let ends = self.peers.iter().map(|it| it.lease);
         let ends = ends.filter(|end| self.has_quorum(&|it| it.lease.mono >= end.mono));
-        self.leadership.lease = ends.max_by_key(|end| end.mono).unwrap_or(LeaseEnd::NONE);
+        let mut lease = ends.max_by_key(|end| end.mono).unwrap_or(LeaseEnd::NONE);
+        // A later heartbeat asks for less true time if its window is wider.
+        if self.follows(Rule::LeastTrueTime) {
+            let promised = self.peers.iter().filter(|it| it.lease.mono >= lease.mono);
+            lease.true_ns = promised.map(|it| it.lease.true_ns).fold(lease.true_ns, i64::min);
+        }
+        self.leadership.lease = lease;
 
         if self.leadership.committed == version || !self.has_quorum(&|it| it.stored == version) {
             return;
