@@ -95,7 +95,6 @@ lint: ## check formatting, clippy, documentation and dependencies
 	cargo fmt --check --manifest-path fuzz/Cargo.toml
 	cargo fmt --check --manifest-path benches/Cargo.toml
 	cargo fmt --check --manifest-path tests/official_clock/Cargo.toml
-	cargo fmt --check --manifest-path tests/model/Cargo.toml
 	cargo clippy --workspace --all-targets -- -D warnings
 	cargo clippy --workspace --features midge/mutants --test sim --test council --test lock --test message \
 		-- -D warnings
@@ -156,10 +155,9 @@ sim: ## simulate over 10,000 runs, and large clusters (SIM_SEEDS, SIM_FIRST_SEED
 		'sawtooth --nodes 150' 'loss --nodes 100 --hours 24'; do \
 		echo "fleet --scenario $$run"; $(TARGET_DIR)/sim/examples/fleet --scenario $$run; done
 
-model: ## explore all states of three voters (MODEL_INCIDENTS, MODEL_STEPS)
+model: ## explore all states of three voters (MODEL_INCIDENTS)
 	@.ci/setup base
-	cargo test --manifest-path tests/model/Cargo.toml --target-dir $(TARGET_DIR)/model \
-		-- --nocapture --test-threads=1
+	cargo test --profile sim --features mutants --test model -- --nocapture --test-threads=1
 
 fuzz: ## fuzz the decoders and a whole node (FUZZ_SECONDS, FUZZ_RUNS)
 	@.ci/setup base fuzz

@@ -13,7 +13,7 @@ pub(crate) const MILLI: i64 = 1_000 * MICRO;
 /// The true time at which a walk begins.
 pub(crate) const START_NS: i64 = 1_700_000_000_000_000_000;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct Clocks {
     /// The drift of the monotonic clock in millionths; positive = fast.
     pub(crate) drift_ppm: i64,

@@ -7,7 +7,7 @@ use midge::rng::Rng;
 
 pub(crate) mod clocks;
 
-pub(crate) use clocks::{Clocks, MILLI, START_NS};
+pub(crate) use clocks::*;
 
 /// What went wrong in a walk: for example, two nodes held the same lock, or a node waited for ever.
 #[derive(Debug)]
