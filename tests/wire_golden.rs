@@ -3,8 +3,6 @@
 
 #[path = "wire_golden/council.rs"]
 mod council;
-#[path = "wire_golden/leader.rs"]
-mod leader;
 #[path = "wire_golden/model.rs"]
 mod model;
 #[path = "wire_golden/vectors.rs"]
@@ -13,8 +11,9 @@ mod vectors;
 use std::io::Write;
 
 use midge::Reject;
+use midge::council::Constants;
 use midge::limits::MTU_BYTES;
-use midge::wire::{self, kind, open};
+use midge::wire::{kind, open};
 use model::{OwnedSection, Packet, set_checksum};
 use proptest::prelude::*;
 use vectors::{malformed, vector, vectors};
@@ -27,9 +26,7 @@ fn read(cluster: &str, bytes: &[u8]) -> Result<Packet, Reject> {
     let mut buffer = vec![0xa5; 64 + bytes.len() + 64];
     buffer[64..64 + bytes.len()].copy_from_slice(bytes);
     let bytes = &buffer[64..64 + bytes.len()];
-    open(cluster, bytes)?;
-    // Unlike `open`, `wire::read` also checks council sections.
-    let datagram = wire::read(bytes).map_err(|_| Reject::Malformed)?;
+    let datagram = open(cluster, bytes)?;
     Ok(Packet::of(&datagram, bytes))
 }
 
@@ -117,16 +114,14 @@ fn sizes_are_within_their_targets() {
     // A challenge with an echo is not longer than the shortest hello, even if it contains an observed IPv4 address.
     assert!(len("challenge_echo") <= len("hello"));
     assert!(len("challenge_observed_v4") <= len("hello"));
-    // Beside the longest hello, there is room for the longest announcement (326 bytes), a ping (6), and the bytes that
-    // sealing adds (28).
-    assert!(len("hello_long") + 326 + 6 + 28 <= MTU_BYTES);
+    // Beside the longest hello, there is room for the longest announcement, a ping (6 bytes), and what sealing adds (28).
+    assert!(len("hello_long") + len("announcement_largest") - len("empty") + 6 + 28 <= MTU_BYTES);
     let of_rumour = |name: &str| len(name) - len("rumours_none");
-    // The leader of three voters sends two heartbeats a second to each of the other two, and each heartbeat is
-    // acknowledged. The headers of IPv4 and UDP add 28 bytes to each datagram. Heartbeats are numbered, and a greater
-    // number takes more bytes. In `append` and `append_ack`, the number is as great as in the second month of a term.
-    // `append` also has a promise in true time.
-    let bytes_per_second = 2 * 2 * (len("append") + 28 + len("append_ack") + 28);
-    assert!(bytes_per_second <= 700, "at most 700: {bytes_per_second}");
+    // The leader of three voters sends heartbeats to the other two, and each is acknowledged. The headers of IPv4 and
+    // UDP add 28 bytes to each datagram.
+    let per_second = 1_000 / Constants::DEFAULT.heartbeat_ms as usize;
+    let bytes_per_second = 2 * per_second * (len("append") + 28 + len("append_ack") + 28);
+    assert!(bytes_per_second <= 1_600, "at most 1,600: {bytes_per_second}");
     let measured = [
         ("ping", len("ping"), "B"),
         ("rumour", of_rumour("rumour_alive_v4"), "B"),
@@ -260,7 +255,6 @@ mod arbitrary {
 
     use super::model::{OwnedDetails, OwnedSection, Packet};
     use super::vectors::long_fields;
-    use super::{council, leader};
     use midge::config::short_name;
     use midge::wire::{
         Challenge, Header, PageRequest, PingReq, Refusal, Refused, Rumour, Token, kind,
@@ -416,8 +410,8 @@ mod arbitrary {
             (token(), reason()).prop_map(|(echo, reason)| {
                 OwnedSection::Refused(Refused { echo: Token(echo), reason })
             }),
-            council::arbitrary().prop_map(|message| OwnedSection::Council(Box::new(message))),
-            leader::arbitrary(),
+            prop::sample::select(super::council::vectors())
+                .prop_map(|(_, section)| OwnedSection::Council(Box::new(section))),
             (unknown(), prop::collection::vec(any::<u8>(), 0..200))
                 .prop_map(|(kind, body)| OwnedSection::Unknown(kind, body)),
         ]
@@ -459,11 +453,11 @@ proptest! {
     }
 
     /// Most random bytes are rejected because of their header. So here, random sections follow a valid header. Their
-    /// types are those of membership (1 to 12) and of the council (32 to 41), and the unassigned types next to these.
+    /// types are those of membership (1 to 12) and of the council (60 and 61), and the unassigned types next to these.
     #[test]
     fn arbitrary_sections_are_malformed_or_canonical(
         sections in prop::collection::vec(
-            (prop_oneof![0_u8..=13, 31_u8..=42], prop::collection::vec(any::<u8>(), 0..40)), 0..4),
+            (prop_oneof![0_u8..=13, 60_u8..=62], prop::collection::vec(any::<u8>(), 0..40)), 0..4),
     ) {
         let mut bytes = vector("empty").bytes;
         for (kind, body) in sections {

@@ -182,7 +182,7 @@ mod tests {
         #![proptest_config(ProptestConfig {
             rng_seed: proptest::test_runner::RngSeed::Fixed(7),
             failure_persistence: None,
-            cases: 256 / crate:: as u32,
+            cases: 256 / crate::MIRI_DIVISOR,
             ..ProptestConfig::default()
         })]
 

@@ -2,7 +2,7 @@
 
 use super::swim::Swim;
 use crate::address::Address;
-use crate::wire::{PingReq, Token};
+use crate::wire::PingReq;
 
 impl<const N: usize> Swim<N> {
     pub(super) fn receive_ping_request(&mut self, requester: &Address, request: &PingReq) {

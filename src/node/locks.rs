@@ -30,11 +30,7 @@ impl<const N: usize> Node<N> {
         let kernel = self.kernel();
         kernel.lease(now).ok()?;
         let (version, constants) = (kernel.committed(), *kernel.constants());
-        Some(Claim {
-            version,
-            constants,
-            previous_leader: locks.previous_leader(),
-        })
+        Some(Claim { version, constants, previous_leader: locks.previous_leader() })
     }
 
     /// Tells the locks which node leads, and handles their expired timers.

@@ -13,8 +13,7 @@ pub fn open<'a>(cluster: &str, bytes: &'a [u8]) -> Result<Datagram<'a>, Reject> 
     Datagram::read(bytes).map_err(|_| Reject::Malformed)
 }
 
-/// Decodes a datagram of any cluster, for tools. This function ignores the version and the checksum. Unlike [`open`],
-/// it also checks the sections of the council.
+/// Decodes a datagram of any cluster, for tools. This function ignores the version and the checksum.
 ///
 /// # Errors
 /// [`Malformed`], with the position and the reason.

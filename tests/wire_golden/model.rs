@@ -1,16 +1,12 @@
 //! Decoded datagrams that own their data. This file also computes checksums and finds the sections of a datagram
 //! without the code of midge, so that the tests notice mistakes in that code.
 
-use midge::Address;
-use midge::council::{self, Body};
 use midge::limits::{BUCKETS, MTU_BYTES};
-use midge::message;
-use midge::node::Announcement;
-use midge::node::requests::{Answered, LeaderRequest};
 use midge::wire::{
-    self, Buckets, Builder, Challenge, Datagram, Details, Header, Hello, Page, PageRequest,
-    PartSection, PingReq, Refused, Rumour, Section, Token, header, kind, leader, probe,
+    Buckets, Builder, Challenge, Datagram, Details, Header, Hello, Page, PageRequest, PartSection,
+    PingReq, Refused, Rumour, Section, Token, header, kind, probe,
 };
+use midge::{council, message};
 
 /// Details that own their strings.
 #[derive(Clone, Debug, PartialEq)]
@@ -42,12 +38,6 @@ impl OwnedDetails {
     }
 }
 
-/// The sender of all council messages in these tests. The decoder gets the addresses from its caller, because a council
-/// message does not contain them.
-pub(crate) const SENDER: Address = Address::v4([10, 0, 0, 1], 6434);
-/// The receiver of all council messages in these tests.
-pub(crate) const RECEIVER: Address = Address::v4([10, 0, 0, 2], 6434);
-
 /// A section that owns its data.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum OwnedSection {
@@ -63,17 +53,7 @@ pub(crate) enum OwnedSection {
     Page { buckets: u64, first: u16, next: u16, rows: Vec<Rumour> },
     Buckets(Vec<u32>),
     Refused(Refused),
-    Council(Box<council::Message>),
-    Announcement(Box<Announcement>),
-    Ask([u8; 4], LeaderRequest),
-    Answer([u8; 4], Answered),
-    ChangeFrom(council::Version),
-    Inquiry(council::Inquiry),
-    Ended(council::ToldEnd),
-    ClaimCheck(council::ClaimCheck),
-    VoterLimits(council::VoterLimits),
-    Predecessor(council::EndedCouncil),
-    Constants(council::KnownConstants),
+    Council(Box<council::Section>),
     Unknown(u8, Vec<u8>),
 }
 
@@ -93,24 +73,7 @@ impl OwnedSection {
             Self::Page { .. } => kind::PAGE,
             Self::Buckets(_) => kind::BUCKETS,
             Self::Refused(_) => kind::REFUSED,
-            Self::Council(message) => match &message.body {
-                Body::PreVote { .. } => kind::PRE_VOTE,
-                Body::PreVoted { .. } => kind::PRE_VOTED,
-                Body::Vote { .. } => kind::VOTE,
-                Body::Voted { .. } => kind::VOTED,
-                Body::Append(_) => kind::APPEND,
-                Body::Ack(_) => kind::APPEND_ACK,
-            },
-            Self::Announcement(_) => kind::BEACON,
-            Self::Ask(..) => kind::ASK,
-            Self::Answer(..) => kind::ANSWER,
-            Self::ChangeFrom(_) => kind::CHANGE_FROM,
-            Self::Inquiry(_) => kind::INQUIRY,
-            Self::Ended(..) => kind::ENDED,
-            Self::ClaimCheck(..) => kind::CLAIM_CHECK,
-            Self::VoterLimits(_) => kind::VOTER_LIMITS,
-            Self::Constants(_) => kind::CONSTANTS,
-            Self::Predecessor(_) => kind::PREDECESSOR,
+            Self::Council(section) => section.kind(),
             Self::Unknown(kind, _) => *kind,
         }
     }
@@ -135,31 +98,21 @@ impl OwnedSection {
             }
             Section::Buckets(buckets) => Self::Buckets(buckets.digests().collect()),
             Section::Refused(refused) => Self::Refused(refused),
-            Section::Council(section) => Self::of_council(&section).expect("a valid section"),
-            Section::Unknown(kind, _) => Self::Unknown(kind, body.to_vec()),
+            Section::Unknown(kind, _) => Self::of_council(&PartSection::new(kind, body))
+                .unwrap_or_else(|| Self::Unknown(kind, body.to_vec())),
         }
     }
 
-    /// Tries all decoders for council sections. At most one of them may accept the section.
+    /// `None` unless a node would write exactly these bytes. The council's decoder also takes others, such as those with
+    /// the fields of a later protocol.
     fn of_council(section: &PartSection<'_>) -> Option<Self> {
-        let message = section.decode(SENDER, RECEIVER);
-        let message = message.map(|message| Self::Council(Box::new(message)));
-        let beacon = section.beacon().map(|beacon| Self::Announcement(Box::new(beacon)));
-        let ask = section.ask().map(|(Token(token), ask)| Self::Ask(token, ask));
-        let answer = section.answer().map(|(Token(token), answer)| Self::Answer(token, answer));
-        let from = section.change_from().map(Self::ChangeFrom);
-        let inquiry = section.inquiry().map(Self::Inquiry);
-        let ended = section.ended().map(Self::Ended);
-        let check = section.claim_check().map(Self::ClaimCheck);
-        let limits = section.voter_limits().map(Self::VoterLimits);
-        let before = section.predecessor().map(Self::Predecessor);
-        let mut results =
-            [message, beacon, ask, answer, from, inquiry, ended, check, limits, before]
-                .into_iter()
-                .flatten();
-        let decoded = results.next();
-        assert_eq!(results.next(), None, "two decoders accept one section");
-        decoded
+        let decoded = council::Section::decode(section)?;
+        let mut buffer = [0; MTU_BYTES];
+        let mut builder = Builder::new(&mut buffer);
+        assert!(decoded.encode(&mut builder), "{decoded:?}");
+        let again = PartSection::new(section.kind(), bodies(builder.bytes())[0]);
+        assert_eq!(council::Section::decode(&again).as_ref(), Some(&decoded));
+        (again.body() == section.body()).then(|| Self::Council(Box::new(decoded)))
     }
 
     /// Returns `false` if the datagram has no room for the section.
@@ -193,17 +146,7 @@ impl OwnedSection {
                 Buckets::encode(builder, &digests)
             }
             Self::Refused(refused) => refused.encode(builder),
-            Self::Council(message) => wire::council::encode(message, builder),
-            Self::Announcement(beacon) => leader::encode_beacon(beacon, builder),
-            Self::Ask(token, ask) => leader::encode_ask(Token(*token), ask, builder),
-            Self::Answer(token, answer) => leader::encode_answer(Token(*token), answer, builder),
-            Self::ChangeFrom(from) => leader::encode_change_from(*from, builder),
-            Self::Inquiry(inquiry) => leader::encode_inquiry(inquiry, builder),
-            Self::Ended(told) => leader::encode_ended(told, builder),
-            Self::ClaimCheck(check) => leader::encode_claim_check(check, builder),
-            Self::VoterLimits(limits) => leader::encode_voter_limits(*limits, builder),
-            Self::Constants(it) => leader::encode_known_constants(it, builder),
-            Self::Predecessor(ended) => leader::encode_predecessor(ended, builder),
+            Self::Council(section) => section.encode(builder),
             Self::Unknown(kind, body) => builder.section(*kind, |b| b.put_bytes(body)),
         }
     }
@@ -222,10 +165,7 @@ impl Packet {
         let sections: Vec<_> = datagram.sections().collect();
         let bodies = bodies(&bytes[sections_start(&header)..]);
         assert_eq!(sections.len(), bodies.len(), "no section is lost");
-        let owned = sections.into_iter().zip(bodies).map(|(section, body)| {
-            let known = datagram.part_section(section.kind()).and_then(|it| it.known_constants());
-            known.map_or_else(|| OwnedSection::of(section, body), OwnedSection::Constants)
-        });
+        let owned = sections.into_iter().zip(bodies).map(|(it, body)| OwnedSection::of(it, body));
         Self { header, sections: owned.collect() }
     }
 
@@ -254,7 +194,7 @@ fn sections_start(header: &Header) -> usize {
 }
 
 /// Returns the encoded body of each section. `sections` are the bytes of a valid datagram after its header.
-fn bodies(mut sections: &[u8]) -> Vec<&[u8]> {
+pub(crate) fn bodies(mut sections: &[u8]) -> Vec<&[u8]> {
     let mut bodies = Vec::new();
     while let [_, length, rest @ ..] = sections {
         let (length, rest) = match (length, rest) {

@@ -4,8 +4,8 @@
 use midge::wire::{Challenge, Header, PageRequest, PingReq, Refusal, Refused, Rumour, Token, kind};
 use midge::{Address, Incarnation, State};
 
+use crate::council;
 use crate::model::{OwnedDetails, OwnedSection, Packet};
-use crate::{council, leader};
 
 /// A datagram, and the value to which it decodes.
 pub(crate) struct Vector {
@@ -199,9 +199,8 @@ fn values() -> Vec<(&'static str, Packet)> {
     all.push(("unknown_twice", Packet { header: HEADER, sections }));
     let plain = probes().into_iter().chain(rumours()).chain(introductions()).chain(tables());
     let council = council::vectors().into_iter();
-    let council = council.map(|(name, message)| (name, OwnedSection::Council(Box::new(message))));
-    let others = leader::vectors().into_iter().chain(message_sections());
-    for (name, section) in plain.chain(council).chain(others) {
+    let council = council.map(|(name, section)| (name, OwnedSection::Council(Box::new(section))));
+    for (name, section) in plain.chain(council).chain(message_sections()) {
         all.push((name, Packet { header: HEADER, sections: vec![section] }));
     }
     all
@@ -233,6 +232,8 @@ fn extreme_headers() -> [(&'static str, Header, [u8; 4]); 2] {
 
 fn probes() -> Vec<(&'static str, OwnedSection)> {
     let request = |target| OwnedSection::PingReq(PingReq { number: Token(TOKEN), target });
+    let ids = [council::COUNCIL.id, council::A, council::B].map(u64::to_le_bytes);
+    let old_pre_vote = [ids.as_flattened(), &[7, 5, 0xac, 2]].concat();
     vec![
         ("ack", OwnedSection::Ack(TOKEN)),
         ("ping_req_v4", request(B)),
@@ -240,6 +241,7 @@ fn probes() -> Vec<(&'static str, OwnedSection)> {
         ("nack", OwnedSection::Nack(TOKEN)),
         ("unknown", OwnedSection::Unknown(200, vec![0, 1, 2, 3, 4])),
         ("unknown_empty", OwnedSection::Unknown(0, vec![])),
+        ("unknown_old_council", OwnedSection::Unknown(32, old_pre_vote)),
     ]
 }
 

@@ -50,11 +50,7 @@ mod tests {
 
     fn claim(seq: u64) -> Claim {
         let version = Version { term: Term::ZERO, seq };
-        Claim {
-            version,
-            constants: Constants::DEFAULT,
-            previous_leader: Address::NONE,
-        }
+        Claim { version, constants: Constants::DEFAULT, previous_leader: Address::NONE }
     }
 
     #[test]

@@ -258,10 +258,13 @@ impl<const N: usize> Pair<N> {
             }
         }
         assert_eq!((table.counts, table.digests), (counts, digests));
-        // The table treats all protocols above 4 as protocol 4.
+        // The table treats all protocols above `PROTOCOLS` as that one.
         let live = model.rows().filter(|row| row.state.is_live());
-        let protocol =
-            live.map(|row| row.protocol).min().expect("the node's own row is live").min(4);
+        let protocol = live
+            .map(|row| row.protocol)
+            .min()
+            .expect("the node's own row is live")
+            .min(crate::limits::PROTOCOLS as u8);
         assert_eq!(table.protocol(), protocol);
         assert_eq!(table.digest(), digests.iter().fold(0, |sum: u32, d| sum.wrapping_add(*d)));
         assert_eq!(table.rows_from(0).count(), model.rows().count());

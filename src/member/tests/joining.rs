@@ -252,9 +252,9 @@ fn seed_that_advertises_another_address_is_silent_until_a_member_answers_for_it(
         _ => None,
     });
     let challenge = Challenge { token: Token([8; 4]), echo, observed: None };
-    for (host, silent) in [(3, 1), (2, 0)] {
+    for (host, is_reached) in [(3, false), (2, true)] {
         lone.receive_sections(host, |b| assert!(challenge.encode(b)));
-        assert_eq!(lone.swim.silent_seeds().count(), silent, "{host}");
+        assert_eq!(lone.swim.reaches_most_seeds(), is_reached, "{host}");
     }
 }
 

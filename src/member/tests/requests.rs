@@ -4,10 +4,9 @@ use std::vec::Vec;
 
 use super::lone::{FIRST, Lone, craft, details, rumour, rumours, sections};
 use super::world::address;
-use crate::council::{Body, Message, Term, Version, Voter};
 use crate::limits::{RELAYS, REQUESTS_PER_PERIOD};
 use crate::member::State;
-use crate::wire::{Builder, Header, PageRequest, PingReq, Section, Token, council, kind, probe};
+use crate::wire::{Builder, Header, PageRequest, PingReq, Section, Token, kind, probe};
 use crate::{Address, Reject, Stats};
 
 /// The cost of a request for a ping or for details. A request for a page costs 1. In each period, all requests of a
@@ -134,10 +133,8 @@ fn datagram_with_a_repeated_section_is_malformed() {
     assert_eq!(lone.receive(2, &again), Err(Reject::Malformed));
 }
 
-fn council_message() -> Message {
-    let voter = |host| Voter { id: u64::from(host), address: address(host) };
-    let body = Body::PreVote { id: Version::ZERO };
-    Message { cluster: 1, from: voter(2), to: voter(1), term: Term::ZERO.next(), body }
+fn council_section(b: &mut Builder<'_>) {
+    assert!(b.section(kind::COUNCIL_REQUEST, |it| it.put_bytes(&[1; 20])));
 }
 
 #[test]
@@ -146,7 +143,7 @@ fn council_sections_do_not_affect_membership() {
     let (mut without, mut with) = (Lone::<8>::among(2..=4), Lone::<8>::among(2..=4));
     without.receive_sections(2, ping);
     with.receive_sections(2, |b| {
-        assert!(council::encode(&council_message(), b));
+        council_section(b);
         ping(b);
     });
     assert_eq!(with.send(), without.send());
@@ -154,7 +151,7 @@ fn council_sections_do_not_affect_membership() {
     assert_eq!(Stats { bytes_in, ..with.swim.stats() }, without.swim.stats());
 
     // An unknown sender gets only a challenge.
-    let stranger = craft(&Header::default(), |b| assert!(council::encode(&council_message(), b)));
+    let stranger = craft(&Header::default(), council_section);
     assert_eq!(with.receive(9, &stranger), Err(Reject::Unproven));
     let sent = with.send();
     assert!(matches!(sections(&sent[0].1)[..], [Section::Challenge(_)]));

@@ -115,12 +115,12 @@ fn configuration_accepts_only_valid_protocol_ranges() {
         let capacity = 3;
         config.validate(capacity)
     };
-    // Protocol 4 is valid, although this version of midge knows only protocols 1 to 3: a driver may add the sections of
-    // protocol 4 itself.
-    for (low, high) in [(1, 1), (1, 4), (4, 4)] {
+    // Protocol 5 is valid, although this version of midge knows only protocols 1 to 4: a driver may add the sections of
+    // protocol 5 itself.
+    for (low, high) in [(1, 1), (1, 5), (5, 5)] {
         assert_eq!(with(low, high), Ok(()));
     }
-    for (low, high) in [(0, 1), (0, 0), (2, 1), (1, 5), (5, 5)] {
+    for (low, high) in [(0, 1), (0, 0), (2, 1), (1, 6), (6, 6)] {
         assert_eq!(with(low, high), Err(ConfigError::Protocol));
     }
 }

@@ -142,7 +142,6 @@ fn repeated_section_of_a_type_below_64_is_malformed() {
     let unknown = unassigned().next_back().unwrap();
     for kind in 0..=255 {
         // A body that `open` accepts. In sections of the council, of locks and of messages, `open` accepts any body.
-        // The `24` in council messages stands for the three ids at their beginning.
         let body: &[u8] = match kind {
             kind::PING | kind::ACK | kind::NACK | kind::CHALLENGE => &[1; 4],
             kind::PING_REQ => &[1, 2, 3, 4, 4, 10, 0, 0, 1, 0x22, 0x19],
@@ -154,11 +153,6 @@ fn repeated_section_of_a_type_below_64_is_malformed() {
             kind::PAGE => &[0; 12],
             kind::BUCKETS => continue, // its length has two bytes; see below
             kind::REFUSED => &[1; 5],
-            kind::PRE_VOTE => &[1; 24 + 3],
-            kind::PRE_VOTED | kind::VOTED => &[0; 24 + 2],
-            kind::VOTE => &[1; 24 + 4],
-            kind::APPEND => &[2; 24 + 7],
-            kind::APPEND_ACK => &[1; 24 + 5],
             _ => &[],
         };
         accepted(kind, body);
