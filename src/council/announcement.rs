@@ -14,6 +14,7 @@ use super::record::State;
 use super::term::{CouncilId, NOBODY, Term, Version};
 use crate::address::Address;
 use crate::limits::{COUNCIL_REPLIES, GOSSIP_FANOUT, GOSSIP_TICKS_PER_PERIOD};
+use crate::member::State::Suspect;
 use crate::member::Swim;
 use crate::time::{Duration, Instant};
 
@@ -106,6 +107,9 @@ pub(super) struct Announcements {
     quiet_until: Instant,
     /// Since when this node has known no leader of its own council.
     leaderless_since: Option<Instant>,
+    /// The same, but a node without a vote counts from when it has suspected the leader. If few members are left, a
+    /// suspicion lasts for half a minute.
+    doubted_since: Option<Instant>,
     /// When a member has last told of a leader of another council, and which one.
     other: Option<(Instant, Address)>,
 }
@@ -121,6 +125,7 @@ impl Announcements {
         answers: Vec::new(),
         quiet_until: Instant::ZERO,
         leaderless_since: None,
+        doubted_since: None,
         other: None,
     };
 
@@ -154,9 +159,9 @@ impl Announcements {
         })
     }
 
-    /// Since when this node has known no leader of any council.
+    /// Since when this node has known no leader of any council that it does not suspect.
     pub(super) fn leaderless_since(&self) -> Option<Instant> {
-        Some(self.leaderless_since?.max(self.other.map_or(Instant::ZERO, |(at, _)| at)))
+        Some(self.doubted_since?.max(self.other.map_or(Instant::ZERO, |(at, _)| at)))
     }
 
     /// A member that has told of a leader of another council lately.
@@ -178,10 +183,14 @@ impl Announcements {
         let record = kernel.record();
         if self.council != record.council {
             (self.council, self.word, self.sends_left) = (record.council, Word::NONE, 0);
-            (self.leaderless_since, self.other) = (None, None);
+            (self.leaderless_since, self.doubted_since, self.other) = (None, None, None);
         }
         let leader = self.elected(kernel, swim, now).filter(|it| it.leads);
         self.leaderless_since = leader.is_none().then(|| self.leaderless_since.unwrap_or(now.mono));
+        let is_suspect =
+            |it: Elected| swim.member(it.address).is_some_and(|it| it.state == Suspect);
+        let doubts = leader.is_none_or(|it| !record.has_vote() && is_suspect(it));
+        self.doubted_since = doubts.then(|| self.doubted_since.unwrap_or(now.mono));
 
         let leads = leader.is_some() && kernel.role() == Role::Leader;
         let version = record.state.version;

@@ -59,8 +59,9 @@ pub(super) struct Claim {
     has_read: bool,
     seen_at: Instant,
     call: Call,
-    /// When the last call has begun.
+    /// When the last call has begun, and the last one that has not failed.
     called_at: Instant,
+    read_at: Instant,
     /// After a call that has failed or shown nothing new, no other begins before this instant.
     paused_until: Instant,
     /// The council that the last reading without a challenge has named, and until when it may lead.
@@ -86,6 +87,7 @@ impl Claim {
         seen_at: Instant::ZERO,
         call: Call::None,
         called_at: Instant::ZERO,
+        read_at: Instant::ZERO,
         paused_until: Instant::ZERO,
         right: (CouncilId::NONE, Instant::ZERO),
         taking: EntryText::new(),
@@ -232,11 +234,11 @@ impl Claim {
         let is_voter = kernel.record().has_vote() || kernel.is_asked(now);
         let period = self.period(kernel);
         if is_voter && now < self.right(kernel) {
-            self.called_at + period
+            self.read_at + period
         } else if is_voter || self.is_kept() {
             Instant::ZERO
         } else if let Some(since) = leaderless_since {
-            let next = if self.has_read { self.called_at + period.scale(1, 2) } else { since };
+            let next = if self.has_read { self.read_at + period.scale(1, 2) } else { since };
             next.max(since + patience(kernel)) + self.jitter.scale(1, 2)
         } else {
             Instant::FAR_FUTURE
@@ -333,6 +335,7 @@ impl Claim {
         self.paused_until = self.called_at + pause + self.jitter.min(pause);
         let Some(text) = answer else { return Ok(()) };
         let entry = Entry::parse(text)?;
+        self.read_at = self.called_at;
         let is_taken = !text.is_empty() && text == self.taking;
         if !self.has_read || text != self.text {
             self.text = text.try_into().map_err(|_| EntryError::Malformed)?;

@@ -146,6 +146,7 @@ impl Council {
         let leader = announcements.run(kernel, swim, now);
         claim.plan(kernel, swim, now, announcements.leaderless_since());
         swim.set_lacks_leader(kernel.record().council.is_some() && leader.is_none());
+        swim.watch(leader.map_or(Address::NONE, |it| it.address));
 
         // Rule 10: this node may have brought a greater term from another council.
         if let Some(leader) = leader.filter(|it| it.term < kernel.record().term)

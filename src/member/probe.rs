@@ -44,7 +44,8 @@ impl<const N: usize> Swim<N> {
         self.timers.set(Timer::Period, if next > ping_until { next } else { self.now + period });
         self.timers.clear(Timer::Probe);
         self.probing.probe.end();
-        let member = self.table.next_to_probe(&mut self.random.rng);
+        let member =
+            self.doubted_leader().or_else(|| self.table.next_to_probe(&mut self.random.rng));
         if member.is_none() {
             // Without other members, there are no acks to improve the health. So each period improves it.
             self.change_health(0, 1);
@@ -57,6 +58,18 @@ impl<const N: usize> Swim<N> {
         let number = self.draw_token();
         self.probing.probe.start(&self.table.row(slot).address, number);
         self.timers.set(Timer::Probe, ping_until);
+    }
+
+    /// Names the leader, or `NONE`. If most members crash, its turn to be probed could come only after minutes.
+    pub(crate) const fn watch(&mut self, leader: Address) {
+        self.probing.leader = leader;
+    }
+
+    /// The leader, once after a probe to which no member has answered.
+    fn doubted_leader(&mut self) -> Option<Slot> {
+        core::mem::take(&mut self.probing.doubts_leader).then_some(())?;
+        let slot = self.find(&self.probing.leader)?;
+        (slot != Slot::OWN && self.row(slot).state == State::Alive).then_some(slot)
     }
 
     pub(super) fn handle_probe_timeout(&mut self) {
@@ -175,6 +188,7 @@ impl<const N: usize> Swim<N> {
         if silent < helper_count {
             self.change_health(0, 1);
         } else {
+            self.probing.doubts_leader = true;
             let worse = helper_count.max(1);
             self.change_health(worse.min(HEALTH_OF_SILENCE.saturating_sub(self.health.score)), 0);
             // This node may send from a new address, at which it gets no challenges. The answer to a hello shows that.

@@ -21,6 +21,9 @@ use midge::council::Rule;
 use crate::harness::view::Totals;
 use crate::harness::{Violation, World};
 
+/// A scenario ends after so many failed runs.
+const FAILURES: usize = 20;
+
 /// The parameters of a run. They determine everything that happens in it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Params {
@@ -136,12 +139,13 @@ pub(crate) fn check(scenario: &Scenario) -> Results {
     let nodes = env_number("SIM_NODES").map_or(scenario.nodes, |nodes| nodes as usize);
     let next = AtomicU64::new(first);
     let reports = Mutex::new(BTreeMap::new());
-    let failure = Mutex::new(None);
+    let failures = Mutex::new(BTreeMap::new());
     let progress = Mutex::new(Instant::now());
     let worker = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= first + seeds || failure.lock().expect("no worker panics").is_some() {
+            if seed >= first + seeds || failures.lock().expect("no worker panics").len() >= FAILURES
+            {
                 break;
             }
             match run_one(scenario, Params::new(seed, nodes)) {
@@ -152,8 +156,7 @@ pub(crate) fn check(scenario: &Scenario) -> Results {
                     show(scenario, reports.len(), seeds, &progress);
                 }
                 Err(violation) => {
-                    let mut failure = failure.lock().expect("no worker panics");
-                    failure.get_or_insert((seed, violation));
+                    failures.lock().expect("no worker panics").insert(seed, violation);
                 }
             }
         }
@@ -164,8 +167,14 @@ pub(crate) fn check(scenario: &Scenario) -> Results {
             scope.spawn(worker);
         }
     });
-    if let Some((seed, violation)) = failure.into_inner().expect("no worker panics") {
-        panic!("{}", explain(scenario, Params::new(seed, nodes), &violation));
+    let mut failures = failures.into_inner().expect("no worker panics");
+    if let Some((seed, violation)) = failures.pop_first() {
+        let mut text = explain(scenario, Params::new(seed, nodes), &violation);
+        for (seed, violation) in failures {
+            text +=
+                &format!("\nalso seed {seed}: {}", violation.0.lines().next().unwrap_or_default());
+        }
+        panic!("{text}");
     }
     let reports: Vec<Report> =
         reports.into_inner().expect("no worker panics").into_values().collect();

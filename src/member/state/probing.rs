@@ -10,6 +10,9 @@ pub(crate) struct Probing {
     pub(crate) probe: Probe,
     /// Whether the last probe has failed.
     pub(crate) has_last_probe_failed: bool,
+    /// See [`Swim::watch`](crate::Swim::watch).
+    pub(crate) leader: Address,
+    pub(crate) doubts_leader: bool,
     pub(crate) round_trip: RoundTrip,
     /// The numbers of the probes that failed most recently. If an answer to one of them still arrives, this node or its
     /// network is slow.
@@ -21,6 +24,8 @@ impl Probing {
     pub(crate) const NONE: Self = Self {
         probe: Probe::NONE,
         has_last_probe_failed: false,
+        leader: Address::NONE,
+        doubts_leader: false,
         round_trip: RoundTrip::UNKNOWN,
         failed: [None; REMEMBERED],
         next_failed: 0,

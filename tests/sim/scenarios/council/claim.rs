@@ -12,6 +12,7 @@ use crate::scenarios::ms;
 scenarios! {
     claimers_that_do_not_meet_make_one_leader: 12 of 5;
     most_voters_are_killed: 12 of 6;
+    all_but_a_few_members_are_killed: 4 of 60;
     all_machines_are_replaced: 12 of 5;
     voters_that_are_cut_off_keep_the_claim: 6 of 5;
     leader_that_loses_the_store_and_the_fleet_is_replaced: 12 of 5;
@@ -73,6 +74,17 @@ fn most_voters_are_killed(params: Params) -> Outcome {
     settle(world, report)
 }
 
+/// The survivors have no vote, and membership needs long to find so many failures.
+fn all_but_a_few_members_are_killed(params: Params) -> Outcome {
+    let (mut world, mut report) = (cluster_with_claim(params, CLAIM_LEASE_MS)?, Report::default());
+    let mut survivors = world.non_voters();
+    survivors.truncate([1, 2, 5, 15][params.seed as usize % 4]);
+    (0..params.nodes).filter(|it| !survivors.contains(it)).for_each(|it| world.kill(it));
+    world.await_leader("the takeover", HEALED_WITHIN)?;
+    report.figure("no_leader_ms", ms(world.take_longest_gap()));
+    settle(world, report)
+}
+
 fn all_machines_are_replaced(params: Params) -> Outcome {
     let (mut world, mut report) = (cluster_with_claim(params, CLAIM_LEASE_MS)?, Report::default());
     let (all, token) = (world.healthy_hosts(), world.judge.token());
@@ -130,9 +142,8 @@ fn leader_outlasts_a_store_that_is_down_for_30_s(params: Params) -> Outcome {
         world.throughout("the leader stays", span, |it| it.leader() == leader)?;
     }
     world.store.down_until = world.now + 200 * SECOND;
-    world.until("the leader stops", 60 * SECOND, |it| it.leader().is_none())?;
-    let rest = world.store.down_until - world.now;
-    world.throughout("no leader", rest, |it| it.leader().is_none())?;
+    world.run_for(60 * SECOND)?;
+    world.throughout("no leader", 140 * SECOND, |it| it.leader().is_none())?;
     report.figure("leads_again_ms", ms(world.await_leader("the store is back", 15 * SECOND)?));
     world.run_for(100 * SECOND)?;
     world.ensure(world.node(0).record().council == council, "the same council")?;
@@ -216,7 +227,7 @@ fn council_gets_a_claim_later(params: Params) -> Outcome {
     let record = world.node(0).record();
     let has_claim = record.council == council && record.state.constants.claim_lease_ms.is_some();
     world.ensure(has_claim, "the same council, with a claim")?;
-    expect_gap(&mut world, 3 * SECOND)?;
+    expect_gap(&mut world, 5 * SECOND)?;
     world.voters().into_iter().for_each(|it| world.kill(it));
     world.await_leader("the takeover", HEALED_WITHIN)?;
     end(world)
