@@ -233,7 +233,7 @@ impl<'s> Joining<'s> {
         let should_choose = watch.note_doubt(now, is_doubtful && may_move);
         let listed =
             if node.knows_council() { None } else { self.listed_address(Some(own.address)) };
-        let preferred = voting_address::binding(voting, self.bound).or(listed);
+        let preferred = voting_address::find(voting, self.bound).or(listed);
         if !should_choose && preferred.is_none_or(|preferred| preferred == own.address) {
             return None;
         }

@@ -32,7 +32,7 @@ pub(super) struct Voting {
     /// `None` without a state directory.
     file: Option<CouncilFile>,
     /// `--keep-vote`
-    pub(super) keeps_vote: bool,
+    keeps_vote: bool,
     /// Why this node does not have the id in its file.
     pub(super) new_id: Option<NewId>,
     /// The id with which this node has had a vote at another address or on another machine; [`NOBODY`] = none.
@@ -72,9 +72,9 @@ impl Voting {
         })
     }
 
-    /// The address in the file, if the record there has a vote.
+    /// The only address at which the record in the file has a vote.
     pub(super) fn voting_address(&self) -> Option<Address> {
-        self.file.as_ref()?.voting_address()
+        self.file.as_ref().filter(|_| !self.keeps_vote)?.voting_address()
     }
 
     /// Who the node is when it starts at this address. Only the file counts: a node that returns before it had to

@@ -1,4 +1,5 @@
-//! A record votes only at its address. So a node takes the address in its file `council` whenever the machine has it.
+//! Without `--keep-vote`, a record votes only at its address. So a node takes the address in its file `council` whenever
+//! the machine has it.
 
 use midge::{Address, Duration};
 
@@ -20,7 +21,7 @@ fn usable(voting: &Voting, bound: Address) -> Option<Address> {
     voting.voting_address().filter(|address| advertise::can_advertise(*address, bound))
 }
 
-/// Like [`find`], but waits for a machine that is still booting, unless the node keeps its vote at any address.
+/// Like [`find`], but waits for a machine that is still booting.
 pub(super) fn wait(
     voting: &Voting,
     bound: Address,
@@ -30,17 +31,11 @@ pub(super) fn wait(
     let address = usable(voting, bound)?;
     let deadline = os::now() + WAIT;
     while !advertise::has_address(address) {
-        if voting.keeps_vote || os::now() >= deadline || takes_signals && signals::is_told_to_end()
-        {
+        if os::now() >= deadline || takes_signals && signals::is_told_to_end() {
             return None;
         }
         // If a signal interrupts the wait, the loop checks again.
         let _ = poll.wait(&mut Events::new(), Some(CHECK_INTERVAL));
     }
     Some(address)
-}
-
-/// Like [`find`], for a node that runs. `None` if it keeps its vote at any address.
-pub(super) fn binding(voting: &Voting, bound: Address) -> Option<Address> {
-    if voting.keeps_vote { None } else { find(voting, bound) }
 }

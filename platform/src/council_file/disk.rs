@@ -43,7 +43,7 @@ pub(super) struct NextWrite {
 
 impl NextWrite {
     /// The first write after the agent has started. `sequence` is the last number in the old file; 0 = there is none.
-    /// An earlier agent may have left data that is only in the system's cache, so this write creates a new file.
+    /// A helper of an earlier agent may still write to that file, so this write creates a new one.
     pub(super) const fn after(sequence: u64) -> Self {
         Self { sequence, place: Place::NewFile }
     }
@@ -242,11 +242,17 @@ pub(super) struct Content {
     pub(super) has_damaged_slot: bool,
 }
 
-/// Reads the file, if it exists.
+/// Reads what the disk itself has of the file, if it exists. The node acknowledges this record at once, and an earlier
+/// agent may have left a newer one that is only in the system's cache.
 pub(super) fn read(directory: BorrowedFd<'_>) -> Result<Option<Content>, Refusal> {
     let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK | OFlag::O_CLOEXEC;
     match openat(directory, NAME, flags, Mode::empty()) {
-        Ok(file) => read_file(&file).map(Some),
+        Ok(file) => {
+            // What a sync fails to write is dropped from the cache, too.
+            let _ = (fdatasync(&file), fsync(directory));
+            let _ = posix_fadvise(&file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
+            read_file(&file).map(Some)
+        }
         Err(Errno::ENOENT) => Ok(None),
         Err(error) => Err(Refusal::Unreadable(error)),
     }

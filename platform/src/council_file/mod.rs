@@ -98,8 +98,10 @@ pub(crate) struct CouncilFile {
     start_helper: helper::Start,
     /// If no helper can start, [`run`](Self::run) writes by itself, and waits for the disk.
     pub(crate) may_block: bool,
-    /// The slot that was read, or whose write has begun last.
+    /// The newest slot that is known to be on the disk.
     last: Option<Slot>,
+    /// The slot that the helper writes.
+    pending: Option<Slot>,
     next_write: NextWrite,
     helper: Option<Helper>,
     /// The number of the change that the helper writes; `None` = it is from before the node's last start.
@@ -126,6 +128,7 @@ impl CouncilFile {
             start_helper,
             may_block: false,
             last: None,
+            pending: None,
             next_write: NextWrite::after(0),
             helper: None,
             change: None,
@@ -164,7 +167,7 @@ impl CouncilFile {
         slot::record(slot)?.has_vote().then(|| slot::address(slot))
     }
 
-    /// Call this whenever the node starts. Returns the newest record, if any, and why it does not belong to a node at
+    /// Call this whenever the node starts. Returns the stored record, if any, and why it does not belong to a node at
     /// this address. The node counts its changes anew, so a write that is under way confirms none of them.
     pub(crate) fn begin(&mut self, address: Address) -> Option<(Record, Option<NewId>)> {
         (self.owner.address, self.change) = (address, None);
@@ -205,7 +208,7 @@ impl CouncilFile {
             self.change = Some(change);
             let slot = slot::encode(&self.owner, self.next_write.next_sequence(), record);
             self.start_write(now, poll, token, directory, &slot);
-            self.last = Some(slot);
+            self.pending = Some(slot);
         }
         None
     }
@@ -284,7 +287,7 @@ impl CouncilFile {
                     (self.has_answered, self.has_written, self.trouble) = (true, true, None);
                     self.lacks_reserve = lacks_reserve != 0;
                     self.next_write.finish(Some(free_slot.into()));
-                    written = self.change;
+                    (self.last, written) = (self.pending, self.change);
                 }
                 (Ok(_), [error, ..]) => {
                     self.has_answered = true;

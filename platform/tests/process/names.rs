@@ -133,8 +133,8 @@ fn voter_without_a_leader_looks_up_names_again_soon() {
     let joins = |more: &[&str]| Options { join: vec![founder.clone()], ..voter(more) };
     let name = format!("--join=seeds.midge.test.:{}", moved.port());
     council.join(vec![
-        joins(&[&name, &nameserver.option()]),
-        joins(&[]),
+        joins(&["--state-dir=STATE", &name, &nameserver.option()]),
+        joins(&["--state-dir=STATE"]),
         joins(&["--voter=never"]),
     ]);
     council.wait_for_voters(3);

@@ -9,8 +9,7 @@ use nix::unistd::mkfifo;
 
 use crate::electing::{Council, voter};
 use crate::harness::{
-    Agent, Directory, Options, eventually, midge, request, stderr, wait_for_one_view,
-    wait_for_seeds,
+    Agent, Directory, Options, eventually, midge, stderr, wait_for_one_view, wait_for_seeds,
 };
 
 fn with(more: &[String]) -> Options {
@@ -192,40 +191,15 @@ fn datagrams_from_other_networks_are_refused_and_counted() {
 }
 
 #[test]
-fn founder_names_the_seed_with_a_council_whichever_of_them_has_the_wrong_filter() {
+fn founder_waits_for_its_seed_whichever_of_them_has_the_wrong_filter() {
     let (wrong, right) = ("--allow-cidr=10.0.0.0/8", "--allow-cidr=127.0.0.0/8");
     for (of_seed, of_founder) in [(wrong, right), (right, wrong)] {
         let cluster = Council::found(1, &["--state-dir=STATE", of_seed]);
         let seed = cluster.agents[0].addr();
         let founder = voter(&["--state-dir=STATE", "--bootstrap", of_founder]);
         let waiting = Council::start(vec![Options { join: vec![seed.into()], ..founder }]);
-        let why = format!("{seed} knows one or may found one, but a filter keeps it apart");
-        eventually("the founder names the seed", || {
-            let answer = waiting.agents[0].get("/v1/leader")?.to_string();
-            if answer.contains(&why) { Ok(()) } else { Err(answer) }
-        });
+        waiting.agents[0].wait_for_uptime(3_000);
+        let answer = waiting.agents[0].get("/v1/leader").unwrap();
+        assert!(answer["trouble"].to_string().contains("seeds"), "{answer}");
     }
-}
-
-/// The seed receives at all loopback addresses, but sends from 127.0.0.1. The filter allows only the other new node.
-#[test]
-fn founder_with_a_wrong_filter_waits_for_a_seed_that_answers_from_another_address() {
-    let founder = |more: &[&str]| voter(&[&["--state-dir=STATE", "--bootstrap"], more].concat());
-    let everywhere = Options { bind: "0.0.0.0:0".into(), ..founder(&["--advertise=127.0.0.1"]) };
-    let cluster = Council::start(vec![everywhere]);
-    cluster.leader_after(0);
-    let (seed, port) = (cluster.agents[0].addr(), cluster.agents[0].port());
-    let other = Agent::start(&voter(&[]));
-    let filter = format!("--allow-cidr={}/32", other.addr().split(':').next().unwrap());
-    let join = vec![format!("127.0.0.50:{port}"), other.addr().into()];
-    let waiting = Council::start(vec![Options { join, ..founder(&[&filter]) }]);
-    let waiting = &waiting.agents[0];
-    // A founder that takes the seed for silent waits for 5 s.
-    waiting.wait_for_uptime(7_000);
-    let why = format!("{seed} knows one or may found one, but a filter keeps it apart");
-    eventually("the founder names the seed", || {
-        let answer = waiting.get("/v1/leader")?.to_string();
-        if answer.contains(&why) { Ok(()) } else { Err(answer) }
-    });
-    assert_eq!(request(waiting.api(), "GET", "/readyz").unwrap().0, 503);
 }

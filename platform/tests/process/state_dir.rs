@@ -93,9 +93,9 @@ fn last_known_members_are_seeds() {
 fn agent_without_a_state_directory_logs_that_it_has_none() {
     let directory = Directory::new();
     let stateless = Agent::start(&Options::default());
-    stateless.wait_for_log(&["info state_dir=none note=\"in memory only: ", "without a vote\""]);
+    stateless.wait_for_log(&["info state_dir=none"]);
     let stateful = Agent::start(&with_state_dir(&directory.path("state")));
-    assert!(!stateful.log().contains("in memory only"), "{}", stateful.log());
+    assert!(!stateful.log().contains("state_dir=none"), "{}", stateful.log());
 }
 
 #[test]

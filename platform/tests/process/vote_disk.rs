@@ -156,7 +156,9 @@ fn voter_with_a_full_or_read_only_disk_does_not_vote() {
     fs::remove_file(state.join("filler")).unwrap();
     full.wait_for_log(&["event=votes"]);
     council.wait_for_voters(3);
-    assert!(mounted(&["-o", "remount,ro"], &state));
+    eventually("the agent has no file open for writing", || {
+        mounted(&["-o", "remount,ro"], &state).ok_or_else(String::new)
+    });
     // The new election gives the remaining voters a new term to store.
     let leader = council.leader_other_than(1);
     council.agents[leader.agent].crash();

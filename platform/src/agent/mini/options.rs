@@ -25,8 +25,7 @@ usage: midge-mini [OPTION ...]
        midge-mini status [--api PATH]   print the leader and the members
 
   --join ADDR[:PORT],...       members to join through
-  --state-dir DIR              directory for the members and the vote; without
-                               it, this node does not vote
+  --state-dir DIR              remember members here; needed to vote
   --keep-vote                  keep the vote when the address or the machine
                                changes; unsafe if a copy of DIR may run
   --bootstrap                  found a cluster if there is none

@@ -74,12 +74,13 @@ fn stored_record_is_read_at_the_next_start() {
 fn write_from_before_a_new_start_of_the_node_confirms_nothing() {
     let folder = Folder::new();
     let mut agent = Loop::new(&folder);
-    assert_eq!(agent.run(Some((1, &record(1)))), None);
+    assert_eq!(agent.write((1, &record(1))), Some(1));
+    assert_eq!(agent.run(Some((2, &record(2)))), None);
     let elsewhere = OWNER.address.with_port(1);
     assert_eq!(agent.file.begin(elsewhere), Some((record(1), Some(NewId::OtherAddress))));
     assert_eq!(agent.file.voting_address(), Some(OWNER.address));
-    assert_eq!(agent.write((1, &record(2))), Some(1));
-    assert_eq!(folder.read(), Ok(Some(record(2))));
+    assert_eq!(agent.write((2, &record(3))), Some(2));
+    assert_eq!(folder.read(), Ok(Some(record(3))));
     assert_eq!(agent.file.voting_address(), Some(elsewhere));
 }
 

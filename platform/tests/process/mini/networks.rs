@@ -45,19 +45,6 @@ fn mini_without_a_default_route_founds_a_cluster_only_with_bind() {
 /// the machine has an address only in another network.
 #[test]
 fn mini_gets_its_vote_back_if_it_started_before_its_network() {
-    start_before_network(&[], "leader       -");
-}
-
-/// The mini starts while its machine has an address only in another network. With `--keep-vote`, it leads there, but
-/// the nodes of its cluster cannot reach it. So it has to return to its own network.
-#[test]
-fn mini_that_keeps_its_vote_returns_to_its_network() {
-    start_before_network(&["--keep-vote"], "leader       10.1.0.2:6434");
-}
-
-/// Founds a council with a mini, and starts the mini again with `more` options while its network is down. `leader` is a
-/// line that the status of the mini must contain before the network is up again.
-fn start_before_network(more: &[&str], leader: &str) {
     in_network(DEFAULT_ROUTE, || {
         ip(&["link", "add", "near", "type", "veth", "peer", "name", "switch"]);
         ip(&["link", "set", "near", "up"]);
@@ -68,10 +55,9 @@ fn start_before_network(more: &[&str], leader: &str) {
         mini.wait_for(&leads);
         // This removes `--advertise`, so that the mini chooses its address when it starts.
         mini.options.pop();
-        mini.options.extend(more.iter().map(ToString::to_string));
         ip(&["addr", "flush", "dev", "near"]);
         mini.start_again();
-        mini.wait_for(&[leader]);
+        mini.wait_for(&["leader       -"]);
         ip(&["addr", "add", "10.2.0.2/24", "dev", "near"]);
         // The machine has the former address of the mini again. The mini cannot change its address while it runs. So it
         // ends, and the init system starts it again.
