@@ -195,6 +195,7 @@ fn wrong_names_and_tags_are_refused() {
     let (tag_512, tag_513) = (format!("k={}", "v".repeat(510)), format!("k={}", "v".repeat(511)));
     assert_refused(&["--tag", &tag_513], &["--tag", "512 bytes in all"]);
     assert_refused(&["--tag", &tag_512, "--tag", "a=b"], &["--tag", "`a=b`", "512 bytes in all"]);
+    assert_refused(&["--tag", &tag_512], &["--tag", "without --state-dir, voter=never"]);
     assert_refused(&["--tag", "novalue"], &["--tag", "`novalue`"]);
     assert_refused(&["--tag", "=value"], &["--tag", "`=value`"]);
     assert_refused(&["--tag", "a=1,a=2"], &["--tag", "`a=2`"]);
@@ -203,7 +204,10 @@ fn wrong_names_and_tags_are_refused() {
 
     // The longest name, tag and cluster name are accepted. Empty tags are ignored.
     let tags = format!("--tag=,{tag_512},,");
-    let more = vec!["--name".into(), name_63.clone(), "--tag=".into(), tags, "--tag=".into()];
+    let directory = Directory::new();
+    let state = format!("--state-dir={}", directory.path("state").display());
+    let more =
+        vec!["--name".into(), name_63.clone(), "--tag=".into(), tags, "--tag=".into(), state];
     let cluster = "c".repeat(32);
     let agent = Agent::start(&Options { cluster, more, ..Options::default() });
     assert_eq!(agent.member(agent.addr()).unwrap().name, name_63);

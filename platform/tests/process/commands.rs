@@ -51,7 +51,7 @@ fn members_are_found_by_changed_tags() {
     // The command sets one tag after the other, and prints all tags after each.
     assert_eq!(
         run(&agents[0], &["tag", "set", "role=a&b c%", " zone=b\r"]),
-        "tags: zone=a,role=a&b c%\ntags: role=a&b c%,zone=b\n"
+        "tags: voter=never,zone=a,role=a&b c%\ntags: voter=never,role=a&b c%,zone=b\n"
     );
     let found = |arguments: &[&str]| run(&agents[1], arguments).lines().count();
     eventually("the new tag spreads", || match found(&["members", "-q", "--tag", "zone=b"]) {
@@ -63,11 +63,11 @@ fn members_are_found_by_changed_tags() {
     assert_eq!(found(&["members", "-q", "--state", "alive,suspect"]), 2);
     assert_eq!(found(&["members", "-q", "--state", "alive", "--state=suspect"]), 2);
     assert_eq!(found(&["members", "--state=left"]), 1, "the heading alone");
-    assert_eq!(run(&agents[0], &["tag", "rm", "role"]), "tags: zone=b\n");
+    assert_eq!(run(&agents[0], &["tag", "rm", "role"]), "tags: voter=never,zone=b\n");
     refused(&agents[0], &["tag", "set", "a=b,c=d"], 2, "is no tag");
     refused(&agents[0], &["tag", "set", "novalue"], 2, "`novalue` is no tag");
     refused(&agents[0], &["tag", "put", "a=b"], 2, "tag set KEY=VALUE");
-    assert_eq!(run(&agents[0], &["tag"]), "tags: zone=b\n");
+    assert_eq!(run(&agents[0], &["tag"]), "tags: voter=never,zone=b\n");
     for arguments in [&["tag", "zone"][..], &["tag", "set"], &["tag", "rm"]] {
         refused(&agents[0], arguments, 2, "say `tag set KEY=VALUE` or `tag rm KEY`");
     }

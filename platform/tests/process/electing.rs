@@ -203,12 +203,6 @@ impl Council {
         self.options[agent].more.retain(|option| !option.starts_with("--bootstrap"));
     }
 
-    /// The same, and also without `--state-dir`.
-    pub(crate) fn remove_state_options(&mut self, agent: usize) {
-        self.remove_founding_options(agent);
-        self.options[agent].more.retain(|option| !option.starts_with("--state-dir"));
-    }
-
     /// Sends SIGTERM to these agents at once, and waits until they have ended.
     pub(crate) fn terminate(&mut self, agents: &[usize]) {
         agents.iter().for_each(|at| self.agents[*at].signal(Signal::SIGTERM));

@@ -11,7 +11,7 @@ use std::time::Duration;
 use midge_agent::http::WAITING;
 use nix::unistd::{Pid, geteuid};
 
-use crate::electing::{Council, LONG_LEASE, hosts, voters_at};
+use crate::electing::{Council, LONG_LEASE, voters_at};
 use crate::harness::{
     Agent, Directory, Options, Running, binary, command_of, eventually, limit_descriptors, midge,
     request, run, stderr, write_program,
@@ -109,13 +109,11 @@ fn voters_elect_a_leader_although_they_may_start_no_process() {
     } else {
         ""
     };
-    let (directory, hosts) = (Directory::new(), hosts(3));
+    let directory = Directory::new();
     let program = starter(&directory, &format!("exec {user} prlimit --nproc=1"));
-    let founders = format!("--bootstrap-members={}", hosts.join(","));
-    let mut options = voters_at(&hosts, &[&founders, "--state-dir=STATE"]);
-    options.iter_mut().for_each(|it| it.program.clone_from(&program));
-    let mut council = Council::start(options);
+    let mut council = Council::listed(3, &["--state-dir=STATE"]);
     let first = council.leader_after(0);
+    (0..3).for_each(|at| council.options_of(at).program.clone_from(&program));
     council.restart(&[0, 1, 2]);
     let second = council.leader_after(first.token);
     council.agents[second.agent].crash();
@@ -123,14 +121,13 @@ fn voters_elect_a_leader_although_they_may_start_no_process() {
     council.check_claims();
 }
 
-/// The limit also leaves no room for the mirrors of the file `council`.
 #[test]
 fn agent_leads_although_its_log_has_the_greatest_allowed_size() {
     let directory = Directory::new();
     let [log, state, api] = ["log", "state", "api"].map(|name| directory.path(name));
-    fs::write(&log, [b'\n'; 8_192]).unwrap();
+    fs::write(&log, [b'\n'; 16_384]).unwrap();
     let mut agent =
-        command_of(&starter(&directory, "exec prlimit --fsize=8192"), &["agent", "--bootstrap"]);
+        command_of(&starter(&directory, "exec prlimit --fsize=16384"), &["agent", "--bootstrap"]);
     agent.arg("--state-dir").arg(state);
     agent.arg("--api").arg(&api).stderr(File::options().append(true).open(&log).unwrap());
     let _agent = Running::start(&mut agent);

@@ -34,7 +34,7 @@ fn members_know_the_names_and_tags_of_each_other() {
             let members = answer["members"].as_array().ok_or("no members")?;
             for (i, other) in agents.iter().enumerate() {
                 let row = members.iter().find(|m| m["addr"] == other.addr()).ok_or("no row")?;
-                let expected = serde_json::json!({"zone": "a", "rack": "7", "i": i.to_string()});
+                let expected = serde_json::json!({"voter": "never", "zone": "a", "rack": "7", "i": i.to_string()});
                 if row["name"] != format!("node-{i}") || row["tags"] != expected {
                     return Err(format!("{row}"));
                 }

@@ -98,7 +98,7 @@ fn hook_gets_the_event_in_its_environment_and_on_stdin() {
     other.crash();
     let (failed, failed_json) = expect("member_failed", "failed");
     assert_eq!(failed["MIDGE_EVENT_NAME"], "second node");
-    assert_eq!(failed["MIDGE_EVENT_TAGS"], "zone=a=b,rack=7");
+    assert_eq!(failed["MIDGE_EVENT_TAGS"], "voter=never,zone=a=b,rack=7");
     for (variables, json) in [(variables, json), (failed, failed_json)] {
         assert_eq!(variables["MIDGE_EVENT_KIND"], json["event"]);
         assert_eq!(variables["MIDGE_EVENT_ID"], json["id"]);

@@ -8,19 +8,26 @@ use std::process::Command;
 
 use nix::libc;
 
+use crate::electing::{Council, voter};
 use crate::harness::{
-    Agent, Options, Running, binary, children, eventually, skip, stderr, stdout, without_variables,
+    Running, binary, children, eventually, skip, stderr, stdout, without_variables,
 };
 use crate::lead_status::{council_of_one, lead, pid_of, shell};
+
+/// An agent that may vote, and has no council. `midge lead` waits there.
+fn without_leader() -> Council {
+    Council::start(vec![voter(&["--state-dir=STATE"])])
+}
 
 /// The shell starts `sleep`, and then replaces itself with midge by `exec`. So midge has a child that it did not start.
 /// This child ends while midge waits, and midge has to reap it.
 #[test]
 fn children_that_end_while_midge_waits_do_not_stay_zombies() {
-    let leaderless = Agent::start(&Options::default());
+    let council = without_leader();
+    let leaderless = &council.agents[0];
     for command in ["lead --api \"$API\" -- true", "inbox --api \"$API\" --exec true"] {
         let script = format!("sleep 0.3 & exec \"$MIDGE\" {command}");
-        let mut midge = Running::start(&mut shell(&leaderless, &script));
+        let mut midge = Running::start(&mut shell(leaderless, &script));
         let pid = pid_of(&midge);
         eventually("midge has no child any more", || {
             assert!(midge.try_wait().unwrap().is_none(), "midge waits");
@@ -46,8 +53,8 @@ fn with_alarm(command: &mut Command, secs: u32) -> &mut Command {
 /// midge is still waiting for one.
 #[test]
 fn alarm_ends_midge_before_and_while_its_command_runs() {
-    let (council, leaderless) = (council_of_one(), Agent::start(&Options::default()));
-    for agent in [&council.agents[0], &leaderless] {
+    let (council, leaderless) = (council_of_one(), without_leader());
+    for agent in [&council.agents[0], &leaderless.agents[0]] {
         let mut lead = lead(agent, &["--", "sleep", "1000"]);
         let mut lead = Running::start(with_alarm(&mut lead, 2));
         let status = eventually("midge ends", || lead.try_wait().unwrap().ok_or_else(String::new));

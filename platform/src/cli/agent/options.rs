@@ -57,7 +57,7 @@ pub(crate) const OPTIONS: &[Group] = &[
             name: "council",
             summary: "who leads the cluster",
             notes: text!(
-                "Only a node with --state-dir votes. The --bootstrap options and --keep-vote need it.\n\n\
+                "Only a node with --state-dir votes, or founds a council. Only founders use --claim-lease, --voters and --lease.\n\n\
              example: midge agent --bootstrap --state-dir /var/lib/midge"
             ),
         }),
@@ -170,23 +170,21 @@ const COUNCIL: &[Opt] = &[
         }
     }),
     Opt::new("bootstrap-members HOST[:PORT],...",
-        text!("founders of a council: 1, 3, 5 or 7 nodes, the same list on each of them"),
+        text!("1, 3, 5 or 7 founders; the same list on each of them"),
     )
     .set(|settings, _, value| add_founder(&mut settings.council, value)),
-    Opt::new("bootstrap-cmd CMD", text!("program that reads and writes the claim in an outside store")).set(
+    Opt::new("bootstrap-cmd CMD", text!("program that keeps the claim in an outside store")).set(
         |settings, _, value| {
             command(settings, Job::FoundingClaim, value)?;
             set_bootstrap(&mut settings.council, Bootstrap::FoundingClaim, value)
         },
     ),
     Opt::new("claim-lease MS",
-        text!("how long a leader leads without an answer from --bootstrap-cmd; a cluster that has lost its voters heals \
-               after this time; 0 = never; only founders use this option; default 60000"),
+        text!("time after which a cluster with --bootstrap-cmd replaces lost voters; 0 = never; default 60000"),
     )
     .set(|settings, _, value| set_claim_lease(&mut settings.council.constants, value)),
     Opt::new("voters auto|N",
-        text!("how many nodes vote: 1, 3, 5 or 7; auto (default): 3, or 5 above 60 members; only founders use this \
-               option"),
+        text!("1, 3, 5 or 7; auto (default): 3, or 5 above 60 members"),
     )
     .set(|settings, _, value| {
         let voters = value.choose(&[("auto", 0), ("1", 1), ("3", 3), ("5", 5), ("7", 7)]);
@@ -217,7 +215,7 @@ const COUNCIL: &[Opt] = &[
         store(&mut settings.council.eligible_after_ms, ms)
     }),
     Opt::new("lease MS",
-        text!("how long a leader leads without an answer from the voters; only founders use this option; default 1000"),
+        text!("how long a leader leads unanswered; default 1000"),
     )
     .set(|settings, _, value| set_lease(&mut settings.council.constants, value)),
     Opt::new("require-clockbound", text!("vote and lead only while ClockBound gives the time")).set(
