@@ -208,7 +208,7 @@ const COUNCIL: &[Opt] = &[
         Ok(())
     }),
     Opt::new("eligible-after MS",
-        text!("a healthy voter gives way only to members older than MS; default 30000"),
+        text!("least age to replace a healthy voter; default 30000"),
     )
     .set(|settings, _, value| {
         let ms = number(value, 0..=86_400_000, "milliseconds up to 86400000");
