@@ -203,7 +203,7 @@ struct Leadership {
     successor: u64,
     /// Since when the successor may start its election; zero = not yet.
     released_at: Instant,
-    /// Rule 8: voters that stop may exit.
+    /// Rule 8: voters that stop may exit. Never during a change or a transfer: nobody then counts those that are ready.
     dismisses_voters: bool,
     /// Something has happened that may change the choice of voters.
     has_news: bool,
@@ -936,7 +936,7 @@ impl Kernel {
         if to == self.record.node || !contains(voters, to) || !self.is_ready(now.mono, to) {
             return Err(ChangeError::NotReady);
         }
-        self.leadership.successor = to;
+        (self.leadership.successor, self.leadership.dismisses_voters) = (to, false);
         self.beat(now);
         Ok(())
     }
@@ -1284,6 +1284,7 @@ impl Kernel {
         assert!(state.version.term <= *term && self.disk.version <= state.version);
         assert!(state.configuration.voters().all(|it| self.peer(it.id).is_some()));
         assert!(self.candidate.id == NOBODY || self.candidate.id == *voted_for);
+        assert!(!self.leadership.dismisses_voters || self.is_settled());
         if self.role == Role::Follower {
             assert!(self.leadership == Leadership::NONE);
         } else {
