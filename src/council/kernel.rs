@@ -70,7 +70,7 @@ pub enum ChangeError {
     NotLeader,
     /// Another change is under way.
     Busy,
-    /// The wanted successor is no ready voter, or no voter is ready.
+    /// The wanted successor is not ready, or no voter is.
     NotReady,
     /// The voters or the constants are out of range, or do not fit each other.
     Invalid,
@@ -78,6 +78,8 @@ pub enum ChangeError {
     TooShort,
     /// The lease and the longest promise have to change in steps.
     TooSoon,
+    /// The wanted successor is no voter, or the leader is the only one.
+    NoVoter,
 }
 
 impl fmt::Display for ChangeError {
@@ -86,6 +88,7 @@ impl fmt::Display for ChangeError {
             Self::NotLeader => "it is not certain that any node leads",
             Self::Busy => "another change is under way; try again",
             Self::NotReady => "no such voter is ready to take over",
+            Self::NoVoter => "there is no such voter to take over",
             Self::Invalid => "a constant is out of its range, or the constants do not fit each other",
             Self::TooShort => {
                 "the lease is too short: it must be at least three round trips between the voters and, with \
@@ -932,6 +935,9 @@ impl Kernel {
     pub fn transfer(&mut self, now: &Now, to: u64) -> Result<(), ChangeError> {
         self.check_may_propose()?;
         let voters = &self.record.state.configuration.old;
+        if !voters.iter().any(|it| it.id != self.record.node && (to == NOBODY || it.id == to)) {
+            return Err(ChangeError::NoVoter);
+        }
         let to = if to == NOBODY { self.best_of(now.mono, voters) } else { to };
         if to == self.record.node || !contains(voters, to) || !self.is_ready(now.mono, to) {
             return Err(ChangeError::NotReady);

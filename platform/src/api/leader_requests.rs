@@ -106,6 +106,8 @@ pub(super) fn status_of(error: ChangeError) -> StatusCode {
     match error {
         ChangeError::NotLeader => StatusCode::NoLeader,
         ChangeError::Invalid | ChangeError::TooShort => StatusCode::BadRequest,
-        ChangeError::Busy | ChangeError::NotReady | ChangeError::TooSoon => StatusCode::Conflict,
+        ChangeError::Busy | ChangeError::NotReady | ChangeError::NoVoter | ChangeError::TooSoon => {
+            StatusCode::Conflict
+        }
     }
 }

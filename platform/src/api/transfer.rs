@@ -1,7 +1,7 @@
 //! `POST /v1/transfer`: the leader transfers its leadership.
 
 use midge::Address;
-use midge::council::{Answered, ChangeError, LeaderRequest, NOBODY};
+use midge::council::{Answered, LeaderRequest, NOBODY};
 
 use super::Api;
 use super::arguments::{NODE_BYTES, Refusal, content_type, refuse};
@@ -73,8 +73,7 @@ impl<const N: usize> Api<'_, N> {
                 Err(next) => return next,
             };
         if let Err(error) = outcome {
-            let advice = if error == ChangeError::NotReady { "; see: midge voters" } else { "" };
-            reply.error(status_of(error), content, &format_args!("{error}{advice}"));
+            reply.error(status_of(error), content, &format_args!("{error}; see: midge voters"));
             return Next::Done;
         }
         // A leader that is asked to transfer to itself stays the leader.

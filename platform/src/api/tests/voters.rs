@@ -121,8 +121,9 @@ fn leader_transfers_to_the_named_voter() {
         (&"x".repeat(65), 400, "bad_request"),
         ("a&to=b", 400, "bad_request"),
     ] {
-        let (given, answer) = world.request_json(&format!("POST /v1/transfer?to={to}"));
-        assert_eq!((given, &answer["code"]), (status, &code.into()), "{to}: {answer}");
+        let (answer, ms) = world.request_with_time(&format!("POST /v1/transfer?to={to}"));
+        assert_eq!((answer.status, &json(&answer)["code"]), (status, &code.into()), "{to}");
+        assert!(ms <= 20, "{to}: the refusal takes {ms} ms");
     }
     assert!(world.leads(0), "nothing has changed");
     let stays = json!({"transferring": false, "from": "10.0.0.1:6434"});

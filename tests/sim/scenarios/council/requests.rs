@@ -50,7 +50,7 @@ fn transfer_happens_once_and_goes_to_the_named_voter(params: Params) -> Outcome 
     let is_lossy = params.seed % 4 < 2;
     let other = world.non_voters()[0];
     let to = world.node(other).record().node;
-    expect(&mut world, other, LeaderRequest::Transfer { to }, Some(Err(ChangeError::NotReady)))?;
+    expect(&mut world, other, LeaderRequest::Transfer { to }, Some(Err(ChangeError::NoVoter)))?;
     if is_lossy {
         (world.net.loss_ppm, world.net.duplicate_ppm) = (30_000, 300_000);
     }
