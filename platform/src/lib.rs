@@ -93,7 +93,7 @@
 //! - `logger`: writes the log to stderr without blocking
 //! - `child`: programs that the agent runs
 //! - `job`: a command that runs only while a lease is held
-//! - [`council_file`]: the file with the votes and promises of the node
+//! - [`council_file`]: the file with the record of the node
 //! - [`clock`]: true time, from the ClockBound daemon; [`monotonic`]: monotonic time
 //! - `clock_steps`: notices steps of the monotonic clock
 //! - [`arena`]: the small allocator of the program `midge`
@@ -150,10 +150,10 @@ use std::ffi::{c_char, c_int};
 
 pub use cli::manual;
 pub use embedded::{
-    Acquire, Agent, Answer, AnswerStream, Answers, BroadcastRequest, Broadcasting, Builder, ClaimCall, ClaimResult, Event,
-    EventStream, Events, Halted, Handler, Job, JobEnd, JobError, Lease, Lock, LockError, LockRequest, Lost,
-    Member, MemberAnswer, Message, MessageError, SendRequest, Sending, Shutdown, StartError,
-    Starting, TagError, Unanswered,
+    Acquire, Agent, Answer, AnswerStream, Answers, BroadcastRequest, Broadcasting, Builder,
+    ClaimCall, ClaimResult, Event, EventStream, Events, Halted, Handler, Job, JobEnd, JobError,
+    Lease, Lock, LockError, LockRequest, Lost, Member, MemberAnswer, Message, MessageError,
+    SendRequest, Sending, Shutdown, StartError, Starting, TagError, Unanswered,
 };
 use os::Strings;
 

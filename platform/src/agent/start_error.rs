@@ -1,4 +1,4 @@
-//! Why an agent cannot start, or cannot restart its node with another address or id.
+//! Why an agent cannot start, or cannot restart its node with another address.
 
 use core::fmt;
 

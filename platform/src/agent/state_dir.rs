@@ -127,7 +127,7 @@ impl fmt::Display for OtherOwner {
             Self::Machine => {
                 "it belongs to another machine. If the directory has only moved, or this machine has a new id, give \
                  --keep-vote; but then no agent may ever use a copy of the directory. If the disk was cloned, remove the \
-                 file `peers`: the agent then starts a new node of the same cluster, and erases the vote for good. If \
+                 file `peers`: the agent then starts a new node of the same cluster, without a vote. If \
                  that was the only voter, or most voters lose their votes, there is no leader until you run `midge \
                  recover --force`, which no midge-mini can do. For another cluster, the agent needs an empty directory. \
                  If none of this has happened, `peers` is damaged: remove it, and the node keeps its vote"

@@ -124,7 +124,7 @@ fn directory_of_another_cluster_machine_or_agent_is_refused() {
         refused(
             &state,
             &["--cluster=test"],
-            &["another machine", "cloned", "remove the file", "erases the vote for good"],
+            &["another machine", "cloned", "remove the file", "without a vote"],
         );
         fs::remove_file(&file).unwrap();
     }
