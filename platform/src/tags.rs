@@ -5,13 +5,9 @@ use core::fmt;
 use heapless::{String, Vec};
 use midge::config::{tag, validate_tags};
 use midge::limits::TAGS_BYTES;
-use midge::{ConfigError, Duration, Instant, Node};
+use midge::{ConfigError, Instant, Node};
 
 use crate::text::{cut, parts};
-
-/// A job for the leader holds [`JOB_TAG`](midge::council::JOB_TAG) once it has waited or run for this long. So a job
-/// that ends or crashes at once does not move the leadership.
-pub(crate) const JOB_TAG_DELAY: Duration = Duration::from_secs(2);
 
 /// The most holders of all tags together. Each connection of a holder takes one of the
 /// [`WAITING`](crate::http::WAITING) places.

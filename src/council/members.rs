@@ -5,10 +5,15 @@ use super::message::{Mood, Standing};
 use crate::address::Address;
 use crate::member::{Member, State, Swim};
 use crate::names::tag;
+use crate::time::Duration;
 use crate::wire::{Condition, crc_32c};
 
 /// The tag that shows that a job for the leader waits or runs on a node: see [`Standing::Job`].
 pub const JOB_TAG: &str = "leader-job=yes";
+
+/// A job sets [`JOB_TAG`] once it has waited or run for this long. So a job that ends or crashes at once does not move
+/// the leadership.
+pub const JOB_TAG_DELAY: Duration = Duration::from_secs(2);
 
 /// The protocol that has brought this version of the council.
 const COUNCIL_PROTOCOL: u8 = 4;

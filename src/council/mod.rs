@@ -46,7 +46,7 @@ use founding::Founding;
 pub use founding::{FoundError, Intent, Obstacle, RecoverError};
 pub use kernel::{ChangeError, Followed, Kernel, NoLease, Peer, Role, Round, Settings};
 pub use lease::{LeaseEnd, NO_TRUE_TIME, Now, Promise};
-pub use members::{JOB_TAG, may_vote};
+pub use members::{JOB_TAG, JOB_TAG_DELAY, may_vote};
 pub use message::{Ack, Append, Beat, Body, Message, Mood, Report, Standing};
 pub use record::{Record, State};
 use requests::Requests;

@@ -7,7 +7,7 @@ use super::SILENCE;
 use super::configuration::{Voter, Voters, is_majority};
 use super::kernel::{Kernel, PEERS, Peer, Role};
 use super::lease::Now;
-use super::members::{may_vote, standing, zone};
+use super::members::{JOB_TAG_DELAY, may_vote, standing, zone};
 use super::message::Mood;
 use super::term::NOBODY;
 use super::voters::{Candidate, Health, choose, count_in, odd, seat_for, size};
@@ -36,6 +36,9 @@ pub(super) struct Steward {
     turn: usize,
     /// Until then, this node does not transfer for a better standing.
     steady_until: Instant,
+    /// When a better standing of another voter counts. A job that has just begun here needs time to show, and a transfer
+    /// would end it. No job runs at a node that has just been elected.
+    outranked_at: Instant,
 }
 
 impl Steward {
@@ -47,6 +50,7 @@ impl Steward {
             invitations: Vec::new(),
             turn: 0,
             steady_until: Instant::ZERO,
+            outranked_at: Instant::ZERO,
         }
     }
 
@@ -66,7 +70,7 @@ impl Steward {
         now: &Now,
     ) {
         if kernel.role() != Role::Leader {
-            self.short_since = None;
+            (self.short_since, self.outranked_at) = (None, Instant::ZERO);
             return;
         }
         let mut is_tick = now.mono >= self.tick_at;
@@ -128,7 +132,12 @@ impl Steward {
         let (Some(own), Some(best)) = (find(kernel.me().id), find(best)) else { return false };
         let is_unfit = !kernel.report().is_willing() || own.health < Health::Unsteady;
         let steady_until = kernel.transferred_at().map_or(self.steady_until, |at| at + SILENCE);
-        let gives_way = best.standing > own.standing && now.mono >= steady_until;
+        self.outranked_at = if best.standing > own.standing {
+            self.outranked_at.min(now.mono + JOB_TAG_DELAY)
+        } else {
+            Instant::FAR_FUTURE
+        };
+        let gives_way = now.mono >= steady_until.max(self.outranked_at);
         let transfers = (is_unfit || gives_way) && kernel.transfer(now, best.voter.id).is_ok();
         if transfers {
             self.steady_until = now.mono + SILENCE;

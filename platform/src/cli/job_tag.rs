@@ -1,8 +1,9 @@
 //! Shows the cluster that a job waits or runs on this node, so that the leadership moves here if the leader has none.
 
-use std::mem;
+use std::os::fd::AsFd;
+use std::{io, mem};
 
-use midge::council::JOB_TAG;
+use midge::council::{JOB_TAG, JOB_TAG_DELAY};
 use midge::{Duration, Instant};
 
 use super::client::{REQUEST_BYTES, start_request};
@@ -11,7 +12,6 @@ use super::response::error_text;
 use crate::http::PAGE_BYTES;
 use crate::logger::complain;
 use crate::socket::SocketPath;
-use crate::tags::JOB_TAG_DELAY;
 
 /// How often the connection is checked, and opened again if the agent has closed it.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -46,7 +46,10 @@ impl JobTag {
             let why = error_text(received.body).unwrap_or_default();
             complain(format_args!("the leadership does not move to the job of this node: {why}"));
         }
-        if self.requests.is_due(now) {
+        // With a low limit for open files, the last descriptor has to stay free for the requests about the lease.
+        if self.requests.is_due(now)
+            && let Ok(_spare) = io::stderr().as_fd().try_clone_to_owned()
+        {
             let mut space = [0; REQUEST_BYTES];
             let mut request = start_request(&mut space, "POST /v1/tags?hold=1&set=");
             request.push(JOB_TAG.as_bytes());

@@ -5,7 +5,7 @@ use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 
 use log::Level;
-use midge::council::{JOB_TAG, Role};
+use midge::council::{JOB_TAG, JOB_TAG_DELAY, Role};
 use midge::{Address, Duration, Instant, Node, Validity};
 
 use super::claim_store::{ClaimStore, Function};
@@ -22,7 +22,7 @@ use crate::http::StatusCode;
 use crate::locks::{ConnectionId, Wanted};
 use crate::logger::say;
 use crate::monotonic::now_and_slept;
-use crate::tags::{JOB_TAG_DELAY, Refusal};
+use crate::tags::Refusal;
 
 /// How often the loop checks a lock that the program holds. The lease of a lock lasts 5 s.
 const LOCK_INTERVAL: Duration = Duration::from_secs(1);

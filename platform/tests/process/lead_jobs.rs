@@ -1,6 +1,8 @@
 //! `midge lead` shows its job to the cluster, so that the leadership moves to a node with a job.
 
 use std::process::Stdio;
+use std::thread::sleep;
+use std::time::Duration;
 
 use nix::sys::signal::{Signal, kill};
 
@@ -38,6 +40,18 @@ fn node_without_a_vote_gets_the_leadership_for_its_job() {
     let output = lead(agent, &["--wait=60", "--", "true"]).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     council.check_claims();
+}
+
+/// As when a crontab starts the job on all nodes. The follower's tag is set first.
+#[test]
+fn job_on_the_leader_goes_on_although_a_follower_has_started_its_job_a_little_earlier() {
+    let council = Council::found(3, LONG_LEASE);
+    let (leader, follower) = (council.leader_after(0), &council.agents[follower(&council)]);
+    let _waits = Running::start(&mut lead(follower, &["--", "true"]));
+    sleep(Duration::from_millis(1_200));
+    let mut job = lead(&council.agents[leader.agent], &["--wait=0", "--", "sleep", "6"]);
+    let output = job.output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
 }
 
 #[test]
