@@ -1,9 +1,12 @@
 //! `midge lead` with a mock agent, whose answers say that the node loses the leadership, or come late.
 
+use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::harness::{Running, command, eventually, midge, stderr, stdout, takes_less_than};
+use crate::harness::{
+    Directory, Running, command, eventually, midge, stderr, stdout, takes_less_than,
+};
 use crate::mock_agent::{MockAgent, NO_ANSWER, answer};
 
 /// `midge lead` asks for the length of a lease again after this many certificates.
@@ -13,13 +16,13 @@ const CERTIFICATES_PER_CONFIG: u32 = 16;
 pub(crate) const PAUSED: &str =
     "midge: this node no longer leads, because its machine was paused: ended `sh`\n";
 
-/// A mock agent whose node leads with a lease of 40 s, until the second request for a certificate. Then another node
-/// leads. With `returns`, this node leads again after that request.
-fn losing_agent(returns: bool) -> MockAgent {
-    let (mut certificates, mut has_lost) = (0, false);
+/// A mock agent whose node leads with a lease of 40 s, until the first request for a certificate after the file
+/// `started` exists. Then another node leads. With `returns`, this node leads again after that request.
+fn losing_agent(started: PathBuf, returns: bool) -> MockAgent {
+    let mut has_lost = false;
     MockAgent::start(move |request| {
-        certificates += u32::from(request.start.contains("for="));
-        let is_own = certificates < 2 || has_lost && returns;
+        let loses = request.start.contains("for=") && started.exists();
+        let is_own = if has_lost { returns } else { !loses };
         has_lost |= !is_own;
         let is_certain = is_own || request.start.contains("confirm=1");
         answer(200, &leader(40_000, is_certain, is_own))
@@ -39,8 +42,10 @@ fn leader(lease_ms: u32, is_certain: bool, is_own: bool) -> String {
 #[test]
 fn command_is_killed_at_once_when_another_node_certainly_leads() {
     takes_less_than(Duration::from_secs(15), "the command is killed", || {
-        let agent = losing_agent(false);
-        let job = "trap '' TERM; while :; do sleep 0.1; done";
+        let directory = Directory::new();
+        let started = directory.path("started");
+        let job = &format!("trap '' TERM; >{}; while :; do sleep 0.1; done", started.display());
+        let agent = losing_agent(started, false);
         let start = Instant::now();
         let output =
             midge(&["lead", "--api", &agent.api(), "--wait", "200ms", "--", "sh", "-c", job]);
@@ -157,9 +162,10 @@ fn command_starts_although_the_voters_are_far_apart() {
 
 #[test]
 fn command_runs_only_once_if_it_may_not_wait() {
-    let agent = losing_agent(true);
-    // The node loses the leadership after 3 s.
-    let job = "echo run; exec sleep 6";
+    let directory = Directory::new();
+    let started = directory.path("started");
+    let job = &format!("echo run; >{}; exec sleep 60", started.display());
+    let agent = losing_agent(started, true);
     let output = midge(&["lead", "--api", &agent.api(), "--wait", "0", "--", "sh", "-c", job]);
     assert_eq!((output.status.code(), stdout(&output).as_str()), (Some(125), "run\n"));
 }

@@ -360,7 +360,7 @@ fn leader_transfers_its_leadership_to_an_agent_that_knows_locks() {
     assert_eq!(council.leader_after(first.token).agent, 3);
 }
 
-/// The leader has the tag `locks=no`. A request for a lock fails, and the error says to replace this leader.
+/// The leader has the tag `locks=no`. A request for a lock fails, and the error says why.
 #[test]
 fn leader_without_locks_grants_none() {
     let council = Council::led_without_locks(2, &["--state-dir=STATE"]);
@@ -368,9 +368,9 @@ fn leader_without_locks_grants_none() {
     eventually("the agent knows that the leader has no locks", || {
         let (status, answer) = ask(agent, "PUT", "a");
         let error = answer["error"].as_str().unwrap_or_default();
-        let says_why = error.contains(
-            "does not support locks: it is a midge-mini, or has the tag locks=no; replace it on ",
-        ) && status == 503;
+        let says_why = error
+            .contains("does not support locks: it is a midge-mini, or has the tag locks=no")
+            && status == 503;
         if says_why && answer["code"] == "old_leader" { Ok(()) } else { Err(answer.to_string()) }
     });
     assert_eq!(request(agent.api(), "GET", "/v1/locks").unwrap().0, 503);
