@@ -195,15 +195,14 @@ impl Announcements {
         let leads = leader.is_some() && kernel.role() == Role::Leader;
         let version = record.state.version;
         if kernel.committed() == version && version > self.word.state.version {
-            self.word =
-                Word { leader: record.node, serial: leads.into(), state: record.state.clone() };
-            self.spread(swim, now.mono);
+            let state = record.state.clone();
+            self.spread(swim, now.mono, Word { leader: record.node, serial: leads.into(), state });
         } else if self.word.leader == record.node
             && self.word.leads() != (leads && self.word.state.version.term == record.term)
         {
             // This also refutes what the node has said before a restart.
-            self.word.serial = self.word.serial.wrapping_add(1);
-            self.spread(swim, now.mono);
+            let serial = self.word.serial.wrapping_add(1);
+            self.spread(swim, now.mono, Word { serial, ..self.word.clone() });
         }
         if self.sends_left > 0 && now.mono >= self.tick_at {
             let peers = u8::try_from(swim.peer_count()).unwrap_or(u8::MAX);
@@ -215,8 +214,12 @@ impl Announcements {
         leader
     }
 
-    fn spread<const N: usize>(&mut self, swim: &Swim<N>, now: Instant) {
-        (self.sends_left, self.tick_at) = (swim.transmit_limit(), now);
+    /// Only a new version does not wait for the next tick: a lease can end and begin again at any rate.
+    fn spread<const N: usize>(&mut self, swim: &Swim<N>, now: Instant, word: Word) {
+        if word.state.version > self.word.state.version {
+            self.tick_at = now;
+        }
+        (self.word, self.sends_left) = (word, swim.transmit_limit());
     }
 
     /// Handles a [valid](Announcement::is_valid) announcement.
@@ -229,17 +232,16 @@ impl Announcements {
         told: &Announcement,
     ) -> Finding {
         let own = kernel.record().council;
-        let has_leader = self.leaderless_since.is_none();
         let mut finding = Finding::Nothing;
         if told.council != own {
             let has_given_up = self.leaderless_since.is_some_and(|it| now.mono >= it + GIVE_UP);
             let comes_first = !own.is_some() || told.council.precedes(own) || has_given_up;
             if told.has_leader {
                 self.other = Some((now.mono, from));
-                finding = if has_leader { Finding::OtherLeader } else { finding };
+                finding = if self.has_leader() { Finding::OtherLeader } else { finding };
             }
             let Some(word) = told.word.as_ref().filter(|_| told.has_leader && comes_first) else {
-                if has_leader || !told.council.is_some() {
+                if self.has_leader() || !told.council.is_some() {
                     self.answer(from);
                 }
                 return if own.is_some() { finding } else { Finding::Remembers };
@@ -264,8 +266,7 @@ impl Announcements {
                     {
                         kernel.step_down(now);
                     }
-                    self.word.clone_from(word);
-                    self.spread(swim, now.mono);
+                    self.spread(swim, now.mono, word.clone());
                 }
             }
             _ if self.word.leader != NOBODY => self.answer(from),
@@ -304,7 +305,12 @@ impl Announcements {
         Announcement {
             council: self.council,
             word: (self.word.leader != NOBODY).then(|| self.word.clone()),
-            has_leader: self.leaderless_since.is_none() && self.word.leads(),
+            has_leader: self.has_leader(),
         }
+    }
+
+    /// Whether this node knows a leader, and has its word for that.
+    const fn has_leader(&self) -> bool {
+        self.leaderless_since.is_none() && self.word.leads()
     }
 }

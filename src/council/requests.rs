@@ -90,12 +90,16 @@ struct Open {
     is_done: bool,
 }
 
-/// An answer that waits to be sent. One with a round waits for a quorum first.
+/// An answer that waits to be sent.
 #[derive(Clone, Copy, Debug)]
 struct Served {
     to: Address,
     token: [u8; 4],
     outcome: Result<(), ChangeError>,
+    /// The term in which it was made.
+    term: Term,
+    /// It waits for the commit of this version, and for this round. The number is the client lease in milliseconds.
+    commits: Version,
     confirms: Option<(Round, u32)>,
 }
 
@@ -201,13 +205,13 @@ impl Open {
 
 /// The side of the leader.
 impl Requests {
-    /// A node that does not lead stays silent, and so does a leader whose change is not committed yet.
+    /// A node that does not lead stays silent.
     pub(super) fn handle_ask(&mut self, kernel: &mut Kernel, now: &Now, from: Address, ask: &Ask) {
         if kernel.lease(now).is_err() {
             return;
         }
         let version = kernel.record().state.version;
-        let mut confirms = None;
+        let (mut commits, mut confirms) = (Version::ZERO, None);
         let outcome = match ask.request {
             LeaderRequest::Confirm { for_ms } => {
                 confirms = kernel.confirm(now).map(|round| (round, for_ms));
@@ -227,8 +231,8 @@ impl Requests {
                 } else {
                     Err(ChangeError::Busy)
                 };
-                if outcome.is_ok() && !kernel.is_settled() {
-                    return;
+                if outcome.is_ok() {
+                    commits = kernel.record().state.version;
                 }
                 outcome
             }
@@ -237,7 +241,8 @@ impl Requests {
             if self.served.is_full() {
                 self.served.remove(0);
             }
-            let _ = self.served.push(Served { to: from, token: ask.token, outcome, confirms });
+            let (token, term) = (ask.token, version.term);
+            let _ = self.served.push(Served { to: from, token, outcome, term, commits, confirms });
         }
     }
 
@@ -248,10 +253,13 @@ impl Requests {
         now: &Now,
     ) -> Option<(Address, Answered)> {
         let term = kernel.record().term;
-        self.served.retain(|it| it.confirms.is_none_or(|(round, _)| round.term == term));
-        let is_due = |it: &Served| it.confirms.is_none_or(|(round, _)| kernel.is_confirmed(round));
+        self.served.retain(|it| it.term == term);
+        let is_due = |it: &Served| {
+            kernel.committed() >= it.commits
+                && it.confirms.is_none_or(|(round, _)| kernel.is_confirmed(round))
+        };
         let at = self.served.iter().position(is_due)?;
-        let Served { to, token, outcome, confirms } = self.served.remove(at);
+        let Served { to, token, outcome, confirms, .. } = self.served.remove(at);
         let outcome = confirms.map_or(outcome, |(_, for_ms)| {
             kernel.grant_client_lease(now, for_ms).map(drop).ok_or(ChangeError::NotLeader)
         });

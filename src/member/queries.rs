@@ -126,7 +126,7 @@ impl<const N: usize> Swim<N> {
         self.row_at(address).map(|row| row.since)
     }
 
-    /// Whether the last datagram of a member has said that it stops or leaves.
+    /// Whether a member has said that it stops or leaves.
     pub(crate) fn is_going(&self, address: Address) -> bool {
         self.row_at(address).is_some_and(|row| row.condition.is_going())
     }

@@ -299,7 +299,12 @@ impl<const N: usize> Swim<N> {
         self.table.pin(Some(slot));
         self.record_session(slot, sender);
         self.receive_header(slot, header);
-        self.row_mut(slot).condition = datagram.condition;
+        // A datagram from before the goodbye may arrive after it. A node that has restarted sends its details.
+        let is_news =
+            datagram.condition.is_going() || datagram.has(kind::DETAILS) || sender.hello.is_some();
+        if is_news && header.incarnation >= self.row(slot).incarnation {
+            self.row_mut(slot).condition = datagram.condition;
+        }
         if !datagram.is_request() {
             self.row_mut(slot).session.unanswered_since = None;
         }

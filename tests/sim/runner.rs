@@ -215,7 +215,7 @@ fn show(scenario: &Scenario, done: usize, seeds: u64, last: &Mutex<Instant>) {
     let _ = writeln!(std::io::stderr(), "{name}: {done} of {seeds} seeds; {runs} runs in all");
 }
 
-/// Describes a violation, and how to replay it. If a smaller cluster also fails with this seed, the text says so.
+/// Describes a violation, and how to replay it. If a large cluster also fails with fewer nodes, the text says so.
 fn explain(scenario: &Scenario, params: Params, violation: &Violation) -> String {
     let Params { seed, nodes, .. } = params;
     let name = scenario.name;
@@ -223,7 +223,7 @@ fn explain(scenario: &Scenario, params: Params, violation: &Violation) -> String
         "{name}, seed {seed}: {violation}\nreplay: SIM_SCENARIO={name} SIM_SEED={seed} \
          SIM_NODES={nodes} SIM_TRACE=1 cargo test --profile sim --features mutants --test sim replay_gives -- --nocapture"
     );
-    let smaller = [5, 8, 13, 20, 30].into_iter().filter(|&fewer| fewer < nodes);
+    let smaller = [5, 8, 13, 20, 30].into_iter().filter(|&fewer| fewer < nodes && nodes >= 20);
     for fewer in smaller {
         if let Err(small) = run_one(scenario, Params::new(seed, fewer)) {
             let small = small.0.lines().next().unwrap_or_default();

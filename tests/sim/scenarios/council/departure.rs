@@ -1,5 +1,7 @@
 //! Rule 8: nodes that stop or leave.
 
+use midge::council::CLAIM_LEASE_MS;
+
 use super::*;
 use crate::harness::council::EXIT_WITHIN;
 use crate::scenarios::ms;
@@ -10,6 +12,7 @@ scenarios! {
     all_stop_and_start_again: 24 of 5;
     all_voters_go_at_once: 24 of 6;
     few_nodes_shrink_to_any_survivors: 120 of 7;
+    few_nodes_shrink_with_loss_and_slow_disks: 60 of 7;
     voter_that_cannot_hand_over_says_so: 4 of 5;
     fleet_stops_at_once: 1 of 150;
     fleet_stops_within_20_s: 1 of 150;
@@ -69,29 +72,51 @@ fn shrink(
     survivors: usize,
     within: Micros,
     leaves: bool,
-    mut report: Report,
+    longest_gap: Micros,
 ) -> Outcome {
+    let mut report = Report::default();
     let mut doomed = world.healthy_hosts();
     for _ in 0..survivors {
         doomed.swap_remove(world.rng.below(doomed.len() as u32) as usize);
     }
     spread(&mut world, &doomed, within, |world, host| world.terminate(host, leaves))?;
     report.figure("exit_ms", ms(world.await_exit(&doomed, EXIT_WITHIN)?));
+    world.net.loss_ppm = 0;
     world.run_for(15 * SECOND)?;
-    report.figure("no_leader_ms", ms(expect_gap(&mut world, 3 * SECOND)?));
+    report.figure("no_leader_ms", ms(expect_gap(&mut world, longest_gap)?));
     let leader = world.the_leader()?;
     let knows = world.healthy_hosts().iter().all(|it| world.leader_of(*it) == Some(leader));
     world.ensure(knows, "the survivors know the leader")?;
     report.close(world)
 }
 
-/// One survivor can take over only from nodes that leave: those that stop keep three seats.
+/// The longest time without a leader, on fast disks without loss.
+const GAP: Micros = 3 * SECOND;
+
+/// The nodes of a fleet that scales. Every fourth fleet has a claim.
+fn scaling(params: Params, nodes: usize, host: HostId) -> Start {
+    if params.seed % 4 == 3 { claimer(nodes, CLAIM_LEASE_MS) } else { plain(nodes, host) }
+}
+
 fn few_nodes_shrink_to_any_survivors(params: Params) -> Outcome {
-    let mut world = cluster(params)?;
+    let start = |host| scaling(params, params.nodes, host);
+    shrink_few(cluster_of(params, council_rules(params), start)?, GAP)
+}
+
+fn few_nodes_shrink_with_loss_and_slow_disks(params: Params) -> Outcome {
+    let start = |host| scaling(params, params.nodes, host);
+    let mut world = cluster_of(params, council_rules(params), start)?;
+    world.net.loss_ppm = 50_000;
+    set_disks(&mut world, Some((MS, 500 * MS)));
+    shrink_few(world, 10 * SECOND)
+}
+
+/// One survivor can take over only from nodes that leave: those that stop keep three seats.
+fn shrink_few(mut world: World, longest_gap: Micros) -> Outcome {
     let leaves = world.rng.below(2) == 0;
     let survivors = world.between(if leaves { 1 } else { 2 }, 3) as usize;
     let within = [0, 10 * MS, 100 * MS, SECOND, 10 * SECOND][world.rng.below(5) as usize];
-    shrink(world, survivors, within, leaves, Report::default())
+    shrink(world, survivors, within, leaves, longest_gap)
 }
 
 fn voter_that_cannot_hand_over_says_so(params: Params) -> Outcome {
@@ -108,15 +133,16 @@ fn voter_that_cannot_hand_over_says_so(params: Params) -> Outcome {
 /// Two nodes grow to a fleet, which shrinks to any two of its nodes.
 fn grow_and_shrink(params: Params, within: Micros, leaves: bool) -> Outcome {
     let two = Params { nodes: 2, ..params };
-    let mut world = cluster_with_council(two, council_rules(params))?;
-    let mut report = Report::default();
+    let mut world = cluster_of(two, council_rules(params), |host| scaling(params, 2, host))?;
     world.add_hosts(params.nodes - 2);
     let new: Vec<HostId> = (2..params.nodes).collect();
-    spread(&mut world, &new, 2 * SECOND, |world, host| _ = world.start(host, &plain(2, host)))?;
-    report.figure("grown_ms", ms(world.await_voters("growth", VOTERS_WITHIN)?));
+    spread(&mut world, &new, 2 * SECOND, |world, host| {
+        _ = world.start(host, &scaling(params, 2, host))
+    })?;
+    world.await_voters("growth", VOTERS_WITHIN)?;
     let pause = world.between(0, 15 * SECOND);
     world.run_for(pause)?;
-    shrink(world, 2, within, leaves, report)
+    shrink(world, 2, within, leaves, GAP)
 }
 
 fn fleet_stops_at_once(params: Params) -> Outcome {

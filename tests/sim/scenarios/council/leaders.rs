@@ -10,6 +10,7 @@ scenarios! {
     leader_that_is_cut_off_is_followed: 6 of 5;
     leader_stays_with_one_bad_link: 4 of 3;
     members_know_and_lose_the_leader: 3 of 30;
+    members_with_small_tables_know_the_leader: 4 of 10;
     nodes_without_their_required_clock_do_not_vote: 4 of 5;
     idle_voters_send_little: 2 of 3;
     idle_members_get_no_heartbeats: 2 of 10;
@@ -93,6 +94,21 @@ fn members_know_and_lose_the_leader(params: Params) -> Outcome {
         }
     }
     settle(world, report)
+}
+
+fn members_with_small_tables_know_the_leader(params: Params) -> Outcome {
+    let start = |host| {
+        let small =
+            Start { capacity: Some(Capacity::Three), tags: "voter=never", ..plain(3, host) };
+        if host + 2 < params.nodes { plain(3, host) } else { small }
+    };
+    let mut world = cluster_of(params, council_rules(params), start)?;
+    for _ in 0..3 {
+        let leader = world.the_leader()?;
+        world.kill(leader);
+        world.await_voters("after the kill", VOTERS_WITHIN)?;
+    }
+    end(world)
 }
 
 fn nodes_without_their_required_clock_do_not_vote(params: Params) -> Outcome {

@@ -1,6 +1,6 @@
 //! Requests of any member to the leader.
 
-use midge::council::{Answered, ChangeError, Changes, LeaderRequest, NOBODY};
+use midge::council::{Answered, ChangeError, Changes, LeaderRequest, NOBODY, Reply};
 
 use super::*;
 use crate::scenarios::ms;
@@ -9,6 +9,7 @@ scenarios! {
     leader_confirms_only_what_its_lease_covers: 4 of 4;
     transfer_happens_once_and_goes_to_the_named_voter: 8 of 4;
     concurrent_changes_all_take_effect: 12 of 5;
+    opposite_changes_are_all_answered: 6 of 4;
     repeated_change_undoes_no_later_one: 6 of 4;
     lease_and_promise_change_in_steps: 4 of 4;
 }
@@ -88,6 +89,19 @@ fn concurrent_changes_all_take_effect(params: Params) -> Outcome {
     let wanted = Constants { heartbeat_ms, promise_ms, voters, drift_ppm, ..Constants::DEFAULT };
     world.ensure(world.node(0).record().state.constants == wanted, "all changes")?;
     expect_gap(&mut world, 0)?;
+    end(world)
+}
+
+fn opposite_changes_are_all_answered(params: Params) -> Outcome {
+    let mut world = cluster(params)?;
+    let request = |host| change(|it| it.heartbeat_ms = Some(100 + host as u32));
+    let tokens: Vec<_> = (0..params.nodes).map(|host| world.ask(host, request(host))).collect();
+    world.run_for(SECOND)?;
+    for (host, token) in tokens.into_iter().enumerate() {
+        let reply = world.call(world.on(host), |node, now| Some(node.reply(now, token?))).flatten();
+        let is_done = matches!(reply, Some(Reply::Answered(Answered { outcome: Ok(()), .. }, _)));
+        world.ensure(is_done, "an answer within a second")?;
+    }
     end(world)
 }
 

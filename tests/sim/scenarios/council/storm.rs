@@ -12,7 +12,7 @@ use crate::harness::{Net, ProcessId};
 use crate::scenarios::ms;
 
 scenarios! {
-    storm: 300 of 5;
+    storm: 500 of 5;
     storm_with_messages: 20 of 5;
 }
 
@@ -144,7 +144,12 @@ impl Storm {
         let share = self.world.between(2, 6) as u32;
         let mut kinds: Vec<Fault> =
             KINDS.into_iter().filter(|_| self.world.rng.below(6) < share).collect();
-        kinds.push(Fault::Transfer);
+        kinds.push(pick(
+            &mut self.world,
+            &[Fault::Transfer, Fault::Terminate, Fault::Kill, Fault::Walls],
+        ));
+        // In half of the runs, faults often strike in the middle of an election or a change.
+        let is_aimed = self.world.rng.below(2) == 0;
         for _ in 0..FAULTS {
             self.use_cluster()?;
             let fault = pick(&mut self.world, &kinds);
@@ -152,8 +157,24 @@ impl Storm {
             let longest = pick(&mut self.world, &[20 * MS, 500 * MS, 3 * SECOND, 6 * SECOND]);
             let span = self.world.between(0, longest);
             self.run_for(span)?;
+            if is_aimed && self.world.rng.below(2) == 0 {
+                self.run_to_write()?;
+            }
         }
         self.calm()
+    }
+
+    /// Runs until a node has to write its record, or for a second.
+    fn run_to_write(&mut self) -> Result<(), Violation> {
+        for _ in 0..300 {
+            let world = &self.world;
+            let writes = |it| world.runs(it) && world.node(it).poll_persist().is_some();
+            if (0..world.hosts.len()).any(writes) {
+                break;
+            }
+            self.run_for(3 * MS)?;
+        }
+        Ok(())
     }
 
     /// Runs for this time, and ends the faults whose time has come.
