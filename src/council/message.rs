@@ -23,6 +23,7 @@ pub struct Message {
 
 /// The content of a [`Message`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[allow(clippy::large_enum_variant, reason = "the core has no heap")]
 pub enum Body {
     /// Would the receiver vote for the sender in a later term?
     PreVote {
