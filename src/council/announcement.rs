@@ -199,9 +199,9 @@ impl Announcements {
             self.spread(swim, now.mono, Word { leader: record.node, serial: leads.into(), state });
         } else if self.word.leader == record.node
             && self.word.leads() != (leads && self.word.state.version.term == record.term)
+            && let Some(serial) = self.word.serial.checked_add(1)
         {
             // This also refutes what the node has said before a restart.
-            let serial = self.word.serial.wrapping_add(1);
             self.spread(swim, now.mono, Word { serial, ..self.word.clone() });
         }
         if self.sends_left > 0 && now.mono >= self.tick_at {
