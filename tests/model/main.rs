@@ -1,8 +1,10 @@
 //! A model checker for rules 1 to 6 of `docs/council.md`: `make model`.
 //!
-//! Three voters run the real kernel, on the machines and before the judge of `tests/council`. The checker explores
-//! every order of messages and writes, with a few incidents at every point of one and a half leases, and all that
-//! follows from them. `MODEL_INCIDENTS` is the number of incidents of any kind (default 2).
+//! Three voters run the real kernel, on the machines and before the judge of `tests/council`. For a short time, the
+//! checker tries a few incidents at every point, in all combinations. Where that is feasible, it also tries every order
+//! of messages and writes. Then each outcome runs on for two leases.
+//!
+//! `MODEL_INCIDENTS` is the number of incidents of any kind (default 3).
 
 #[path = "../council/cluster.rs"]
 #[allow(dead_code)]
@@ -15,18 +17,17 @@ mod judge;
 mod walks;
 
 use std::collections::HashSet;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
+use std::hash::{Hash, Hasher};
 
 use midge::council::{Constants, Role, Rule, Rules};
+use midge::rng::mix;
 
 use Incident::*;
-use cluster::Cluster;
+use cluster::{Cluster, Sent};
 use walks::{Clocks, MILLI, Violation, number_from_environment};
 
 const CONSTANTS: Constants = Constants { promise_ms: 1_000, ..Constants::DEFAULT };
-/// For how long incidents may happen, and for how long the cluster runs.
-const INCIDENTS_NS: i64 = 1_500 * MILLI;
-const RUN_NS: i64 = 2_900 * MILLI;
+const RUN_ON_MS: i64 = 2_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Incident {
@@ -48,13 +49,31 @@ enum Incident {
 
 const ANY: &[Incident] = &[Lose, Late, Cut, Stall, Restart, Voters, Transfer, Grant];
 
-/// Each of these incidents may happen once, in any order. Without one of the rules, the checker finds a violation.
-const SCENARIOS: [(&str, &[Incident], &[Rule]); 5] = [
-    ("client", &[Grant, Cut, Restart], &[Rule::AssumePromise]),
-    ("transfer", &[Grant, Transfer, Restart], &[Rule::StopAtTransfer, Rule::AwaitTold]),
-    ("voters", &[Voters, Cut, Cut], &[Rule::Joint, Rule::BothMajorities, Rule::CompareVersions]),
-    ("disk", &[Voters, Stall, Restart], &[]),
-    ("all", &[Voters, Restart, Transfer, Cut], &[Rule::CommitFirst]),
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Order {
+    /// Writes come first, and messages arrive as they were sent.
+    One,
+    /// Any write may come next, or the oldest message of any link.
+    Every,
+}
+
+/// A name; for how many milliseconds all is tried; the orders; incidents that may each happen once; and rules without
+/// which the checker finds a violation.
+type Scenario = (&'static str, i64, Order, &'static [Incident], &'static [Rule]);
+
+const SCENARIOS: [Scenario; 6] = [
+    ("election", 1_100, Order::Every, &[Cut, Restart], &[Rule::AssumePromise, Rule::CommitFirst]),
+    ("transfer", 0, Order::Every, &[Grant, Transfer], &[Rule::StopAtTransfer, Rule::AwaitTold]),
+    ("change", 0, Order::Every, &[Voters], &[]),
+    (
+        "cuts",
+        0,
+        Order::One,
+        &[Voters, Cut, Cut],
+        &[Rule::Joint, Rule::BothMajorities, Rule::CompareVersions],
+    ),
+    ("disk", 0, Order::One, &[Voters, Stall, Restart, Cut], &[]),
+    ("all", 0, Order::One, &[Grant, Voters, Restart, Transfer, Cut], &[]),
 ];
 
 #[derive(Clone)]
@@ -64,19 +83,34 @@ struct World {
     left: Vec<&'static [Incident]>,
 }
 
-fn hash(value: impl Hash) -> u64 {
-    BuildHasherDefault::<DefaultHasher>::new().hash_one(value)
+/// Several times as fast as the standard hasher on many small fields.
+struct Fingerprint(u64);
+
+impl Hasher for Fingerprint {
+    fn write(&mut self, bytes: &[u8]) {
+        for chunk in bytes.chunks(8) {
+            let word = chunk.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));
+            self.0 = mix(self.0.wrapping_add(1) ^ word);
+        }
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
+const fn link(sent: &Sent) -> (usize, usize) {
+    (sent.from, sent.to)
 }
 
 impl World {
-    /// Worlds that differ only in the order of their messages have the same future.
     fn fingerprint(&self) -> u64 {
-        let Cluster { now_ns, machines, sent, late, judge } = &self.cluster;
-        let messages = [sent, late].map(|it| it.iter().map(hash).fold(0, u64::wrapping_add));
-        hash((now_ns, machines, judge, messages, &self.left))
+        let mut hasher = Fingerprint(0);
+        (&self.cluster, &self.left).hash(&mut hasher);
+        hasher.finish()
     }
 
-    fn successors(mut self, start_ns: i64) -> Vec<Self> {
+    fn successors(&self, end_ns: i64, order: Order) -> Vec<Self> {
         let mut next = Vec::new();
         for (at, incidents) in self.left.iter().enumerate() {
             if !self.left[..at].contains(incidents) {
@@ -87,15 +121,20 @@ impl World {
             }
         }
         let writes = self.cluster.machines.iter().filter(|it| it.can_write()).count();
-        for choice in 1..writes + self.cluster.sent.len() {
-            let world = next.push_mut(self.clone());
-            world.cluster.progress(start_ns + RUN_NS, |_| choice);
-        }
-        if self.cluster.progress(start_ns + RUN_NS, |_| 0) {
-            next.push(self);
+        let sent = &self.cluster.sent;
+        let is_first =
+            |at: &usize| *at <= writes || link(&sent[at - writes - 1]) != link(&sent[at - writes]);
+        let choices = if order == Order::Every { writes + sent.len() } else { 1 };
+        for choice in (0..choices.max(1)).filter(is_first) {
+            let mut world = self.clone();
+            if world.cluster.progress(end_ns, |_| choice) {
+                next.push(world);
+            }
         }
         for Self { cluster, left } in &mut next {
-            left.retain(|_| cluster.now_ns <= start_ns + INCIDENTS_NS);
+            if order == Order::Every {
+                cluster.sent.sort_by_key(link);
+            }
             cluster.late.retain(|_| left.iter().any(|it| it.contains(&Late)));
         }
         next
@@ -131,25 +170,36 @@ fn outcomes(cluster: &Cluster, incident: Incident) -> Vec<Cluster> {
 }
 
 /// Returns the number of states. They are told apart by hashes of 64 bits.
-fn explore(left: Vec<&'static [Incident]>, rules: Rules) -> Result<usize, Violation> {
+fn explore(
+    ms: i64,
+    order: Order,
+    left: Vec<&'static [Incident]>,
+    rules: Rules,
+) -> Result<usize, Violation> {
     let cluster = Cluster::led(&[Clocks::exact(None); 3], 3, CONSTANTS, false, rules);
-    let start_ns = cluster.now_ns;
+    let end_ns = cluster.now_ns + ms * MILLI;
     let (mut open, mut seen) = (vec![World { cluster, left }], HashSet::new());
-    while let Some(world) = open.pop() {
-        world.cluster.judge.verdict()?;
-        let next = world.successors(start_ns);
+    while let Some(mut world) = open.pop() {
+        let next = world.successors(end_ns, order);
         open.extend(next.into_iter().filter(|it| seen.insert(it.fingerprint())));
+        let Cluster { sent, machines, .. } = &world.cluster;
+        if sent.is_empty() && !machines.iter().any(|it| it.can_write()) {
+            world.cluster.run(RUN_ON_MS);
+        }
+        world.cluster.judge.verdict()?;
     }
     Ok(seen.len())
 }
 
 #[test]
 fn explored_states_are_safe() {
-    let count = number_from_environment("MODEL_INCIDENTS", 2);
-    let scenarios = SCENARIOS.map(|(name, it, _)| (name.to_owned(), it.chunks(1).collect()));
-    let any = (format!("any_{count}"), vec![ANY; count as usize]);
-    for (name, left) in [any].into_iter().chain(scenarios) {
-        let states = explore(left, Rules::ALL).unwrap_or_else(|it| panic!("{name}: {}", it.0));
+    let count = number_from_environment("MODEL_INCIDENTS", 3);
+    let scenarios = SCENARIOS
+        .map(|(name, ms, order, it, _)| (name.to_owned(), ms, order, it.chunks(1).collect()));
+    let any = (format!("any_{count}"), 1_100, Order::One, vec![ANY; count as usize]);
+    for (name, ms, order, left) in scenarios.into_iter().chain([any]) {
+        let states =
+            explore(ms, order, left, Rules::ALL).unwrap_or_else(|it| panic!("{name}: {}", it.0));
         println!("numbers: {}::explored_states_are_safe/{name} {states} states", file!());
     }
 }
@@ -157,9 +207,9 @@ fn explored_states_are_safe() {
 #[test]
 fn exploration_without_a_rule_finds_a_violation() {
     let mut missed = Vec::new();
-    for (_, incidents, rules) in SCENARIOS {
+    for (_, ms, order, incidents, rules) in SCENARIOS {
         for rule in rules {
-            match explore(incidents.chunks(1).collect(), Rules::without(*rule)) {
+            match explore(ms, order, incidents.chunks(1).collect(), Rules::without(*rule)) {
                 Err(Violation(what)) => println!("{rule:?}: {what}"),
                 Ok(_) => missed.push(rule),
             }
