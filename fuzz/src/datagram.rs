@@ -7,7 +7,7 @@
 mod model;
 
 use midge::Reject;
-use midge::wire::{open, read};
+use midge::wire::open;
 
 use crate::tally::Tally;
 use crate::{CLUSTER, repair};
@@ -24,8 +24,6 @@ pub fn run(input: &[u8], accepted: &mut Tally) {
     let mut bytes = input.to_vec();
     repair(&mut bytes);
     match open(CLUSTER, &bytes) {
-        // A section of the council is malformed. `open` does not check these sections, but `read` does.
-        Ok(_) if read(&bytes).is_err() => {}
         Ok(datagram) => {
             accepted.add(&datagram);
             model::check_messages(&datagram);

@@ -1,6 +1,7 @@
 //! Code that the fuzz targets share. The code of the targets `datagram` and `node` is here, too, because
 //! `examples/replay.rs` also runs it.
 
+mod council;
 pub mod datagram;
 pub mod node;
 pub mod sealed;

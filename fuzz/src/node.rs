@@ -4,7 +4,9 @@
 //!
 //! - delivers an invented datagram to the node, or a datagram of the peer with changed bytes. The source address may be
 //!   wrong;
-//! - lets time pass;
+//! - delivers an invented section of the council, changes the entry in the claim store, or restarts the node with an
+//!   invented record;
+//! - lets time pass, or stalls the node's disk;
 //! - calls a method of the node or of its peer, such as `join` or `leave`;
 //! - restarts the peer with another protocol version;
 //! - restarts both nodes as voters of a council. Its third voter never runs. The two may need bounded clocks.
@@ -15,6 +17,7 @@
 //! - After time has passed, its next deadline is in the future.
 //! - The counts in its status agree with its member table.
 //! - A rejected datagram has changed no row of this table.
+//! - The kernel keeps its invariants.
 //! - The node is alive in its own table until it leaves.
 //!
 //! [`run_sealed`] gives both nodes a key. Then the harness seals most datagrams, because the node would reject plain
@@ -22,18 +25,20 @@
 //! after they were sealed. None of these may change a row, even if the node does not reject it.
 
 use midge::council::{
-    Configuration, Constants, NOBODY, Record, State as ReplicatedState, Term, Version, Voter,
+    Changes, ClaimCall, Configuration, Constants, CouncilId, LeaderRequest, NOBODY, Record,
+    State as ReplicatedState, Term, Version, Voter,
 };
 use midge::limits::{LOCK_ITEMS, MTU_BYTES};
 use midge::lock::{LockId, Locks, Overview};
 use midge::message::{Kind, Messages};
 use midge::node::WithParts;
-use midge::node::requests::{Changes, LeaderRequest};
 use midge::seal::{SESSION_BYTES, Sealing};
-use midge::wire::{PROTOCOL, Token, kind, open};
+use midge::wire::key_notice::is_notice;
+use midge::wire::{Builder, Header, PROTOCOL, Token, kind, open};
 use midge::{Address, Config, Duration, Event, Incarnation, Instant, Node, State, TimeWindow};
 
-use crate::sealed::{keyring, needs_no_key, seal, unseal};
+use crate::council::Inventor;
+use crate::sealed::{keyring, seal, unseal};
 use crate::tally::Tally;
 use crate::{CLUSTER, Input, repair};
 
@@ -158,6 +163,10 @@ struct World<'p> {
     /// Rises with each start of a node that has the key, so that each start gets a new session.
     lives: u8,
     leaving: bool,
+    /// The node's disk completes no write.
+    is_stalled: bool,
+    /// The entry in the claim store; `None` = the store is down.
+    entry: Option<String>,
     traffic: Option<&'p mut Traffic>,
 }
 
@@ -182,9 +191,12 @@ fn start_with(
     config.id = seed;
     config.record = record;
     config.require_clock = needs_clock;
-    config.epoch = 1_000_000 + seed;
+    config.epoch = 1_000_000 + now.since(Instant::ZERO).as_millis() + seed;
     let mut node = Box::new(Node::EMPTY);
-    node.init(&config, [seed as u8; 32], seed, now).expect("the configuration is valid");
+    // Two lives never have the same entropy.
+    let mut entropy = [address.octets()[15]; 32];
+    entropy[..8].copy_from_slice(&config.epoch.to_le_bytes());
+    node.init(&config, entropy, seed, now).expect("the configuration is valid");
     node
 }
 
@@ -193,12 +205,17 @@ fn record(node: u64) -> Record {
     let term = Term::ZERO.next();
     let voters = VOTERS.iter().map(|&(id, address)| Voter { id, address }).collect();
     let state = ReplicatedState {
-        id: Version { term, seq: 1 },
+        version: Version { term, seq: 1 },
         configuration: Configuration::of(voters),
         constants: Constants::DEFAULT,
-        release: None,
     };
-    Record { cluster: 7 << 32, node, term, voted_for: NOBODY, state }
+    Record {
+        council: CouncilId { recoveries: 0, id: 7 << 32 },
+        node,
+        term,
+        voted_for: NOBODY,
+        state,
+    }
 }
 
 /// Tells the node that its records are on disk.
@@ -206,6 +223,18 @@ fn confirm_writes(node: &mut Node<ROWS>, now: Instant) {
     while let Some((change, _)) = node.poll_persist() {
         node.handle_persisted(now, change);
     }
+}
+
+/// Makes the node's call of the claim store, if one is due. Returns whether there was one.
+fn call_store(node: &mut Node<ROWS>, now: Instant, entry: &mut Option<String>) -> bool {
+    let Some(call) = node.poll_claim(now) else { return false };
+    if let (ClaimCall::Swap { old, new }, Some(entry)) = (call, entry.as_mut())
+        && (entry.is_empty() || *entry == *old)
+    {
+        *entry = new.to_string();
+    }
+    let _ = node.handle_claim(now, entry.as_deref());
+    true
 }
 
 impl<'p> World<'p> {
@@ -225,6 +254,8 @@ impl<'p> World<'p> {
             has_key,
             lives: 0,
             leaving: false,
+            is_stalled: false,
+            entry: Some(String::new()),
             traffic,
         };
         world.hand_out_keys(true);
@@ -279,8 +310,13 @@ impl<'p> World<'p> {
         let mut buffer = [0; MTU_BYTES];
         let mut sent = 0;
         loop {
-            let mut quiet = true;
-            confirm_writes(&mut self.own.node, self.now);
+            sent += 1;
+            assert!(sent < SENT_MAX, "the nodes never come to rest");
+            let mut quiet = !call_store(&mut self.own.node, self.now, &mut self.entry)
+                & !call_store(&mut self.peer.node, self.now, &mut self.entry);
+            if !self.is_stalled {
+                confirm_writes(&mut self.own.node, self.now);
+            }
             confirm_writes(&mut self.peer.node, self.now);
             while let Some(transmit) = self.own.parts().poll_transmit(self.now, &mut buffer) {
                 quiet = false;
@@ -288,7 +324,7 @@ impl<'p> World<'p> {
                 assert!(sent < SENT_MAX, "the nodes never stop sending");
                 assert!(transmit.to.is_usable() && transmit.to != OWN, "sent to {}", transmit.to);
                 let bytes = &buffer[..transmit.len];
-                if !needs_no_key(bytes) {
+                if !is_notice(bytes) {
                     let plain =
                         self.has_key.then(|| unseal(transmit.to, bytes).expect("it is sealed"));
                     let datagram = open(CLUSTER, plain.as_deref().unwrap_or(bytes));
@@ -307,7 +343,7 @@ impl<'p> World<'p> {
                 }
                 quiet = false;
                 let bytes = &buffer[..transmit.len];
-                if needs_no_key(bytes) {
+                if is_notice(bytes) {
                     let _ = self.own.parts().handle_datagram(self.now, PEER, bytes);
                     continue;
                 }
@@ -362,6 +398,7 @@ impl<'p> World<'p> {
         assert_eq!(status.failed, count(State::Failed));
         assert_eq!(status.left, count(State::Left));
         assert!(status.health <= 7);
+        self.own.node.kernel().check_invariants();
         for (at, row) in rows.iter().enumerate() {
             assert!(row.0.is_usable(), "a row has the unusable address {}", row.0);
             assert!(rows.iter().take(at).all(|other| other.0 != row.0), "two rows of {}", row.0);
@@ -450,7 +487,7 @@ impl<'p> World<'p> {
                     let voter = |at: usize, name| {
                         let (id, address) = VOTERS[at];
                         start_with(
-                            (1, 1),
+                            (1, PROTOCOL),
                             Some(&record(id)),
                             choice == 0xf9,
                             address,
@@ -469,6 +506,28 @@ impl<'p> World<'p> {
                     self.request(input);
                     self.exchange();
                 }
+                0xf5 => {
+                    self.is_stalled ^= true;
+                    self.exchange();
+                }
+                0xf4 => {
+                    self.entry = (input.byte() % 8 != 0).then(|| self.inventor(input).entry());
+                }
+                0xf3 => {
+                    let record = self.inventor(input).record();
+                    if let Some(record) = Record::decode(record.encode(&mut [0; _])) {
+                        // A later life has a greater epoch.
+                        self.now += Duration::from_millis(10);
+                        let (protocols, id) = ((1, PROTOCOL), u64::from(input.byte() % 8));
+                        let node =
+                            start_with(protocols, Some(&record), false, OWN, "own", id, self.now);
+                        (self.own, self.leaving) = (Whole::new(OWN, node), false);
+                        self.hand_out_keys(true);
+                        let _ = self.own.node.join(self.now, PEER);
+                        self.exchange();
+                    }
+                }
+                0xc0..=0xf2 => self.deliver_section(input),
                 len => {
                     let tags = String::from_utf8_lossy(input.bytes(usize::from(len) % 140));
                     let _ = self.own.node.set_tags(self.now, &tags);
@@ -480,12 +539,30 @@ impl<'p> World<'p> {
 }
 
 impl World<'_> {
+    fn inventor<'i, 'a>(&self, input: &'i mut Input<'a>) -> Inventor<'i, 'a> {
+        let [own, peer] = [&self.own, &self.peer].map(|it| it.node.kernel().me());
+        let nodes = [own, peer, Voter { id: VOTERS[2].0, address: ABSENT }];
+        Inventor { input, own: self.own.node.record().clone(), nodes }
+    }
+
+    /// Delivers an invented section of the council, as if the peer had sent it.
+    fn deliver_section(&mut self, input: &mut Input<'_>) {
+        let header =
+            Header { incarnation: self.peer.node.status().own.incarnation, ..Header::default() };
+        let mut buffer = [0; MTU_BYTES];
+        let mut builder = Builder::new(&mut buffer);
+        assert!(header.encode(&mut builder) && self.inventor(input).section().encode(&mut builder));
+        let mut bytes = builder.bytes().to_vec();
+        repair(&mut bytes);
+        self.deliver(PEER, &bytes);
+    }
+
     /// Calls a method of the node or of its peer, as an application would.
     fn request(&mut self, input: &mut Input<'_>) {
         let (what, now) = (input.byte(), self.now);
         let whole = if what & 0x80 == 0 { &mut self.own } else { &mut self.peer };
         let Whole { node, locks, messages, overview } = whole;
-        let constants = Constants { promise_ms: 4_000, ..Constants::DEFAULT };
+        let change = LeaderRequest::Change;
         // The inputs in `fuzz/corpus/node` use these numbers, so a new request needs a new number.
         match what & 0x7f {
             0 => drop(node.found(now, Constants::DEFAULT)),
@@ -494,16 +571,13 @@ impl World<'_> {
             2 => drop(node.recover(now)),
             3 => drop(node.ask(now, LeaderRequest::Confirm { for_ms: u32::from(input.byte()) })),
             4 => drop(node.ask(now, LeaderRequest::Transfer { to: u64::from(input.byte()) })),
-            5 => drop(node.ask(now, LeaderRequest::Change(constants))),
-            11 => drop(node.change(now, Changes { voters: Some(5), ..Changes::default() })),
-            6 => {
+            5 => drop(
+                node.ask(now, change(Changes { promise_ms: Some(4_000), ..Changes::default() })),
+            ),
+            11 => drop(node.ask(now, change(Changes { voters: Some(5), ..Changes::default() }))),
+            6 | 9 => {
                 let mut node = node.with_locks(locks).with_messages(messages);
-                node.handle_disruption(now, None, now.as_micros());
-            }
-            9 => {
-                let id = u64::from(input.byte()).max(1);
-                let mut node = node.with_locks(locks).with_messages(messages);
-                node.handle_disruption(now, Some(id), now.as_micros());
+                node.handle_disruption(now, now.as_micros());
             }
             12 | 13 => {
                 self.last_lock = locks.acquire(now, ["a", "b"][usize::from(what % 2)], 1).ok()
@@ -531,6 +605,7 @@ impl World<'_> {
                 let latest_ns = earliest_ns + i64::from(input.number()) * 100_000;
                 node.handle_clock(now, TimeWindow::new(earliest_ns, latest_ns));
             }
+            18 => node.handle_unix_time(now, u64::MAX >> (input.byte() % 64)),
             8 => drop(node.grant_client_lease(now, None, u32::from(input.byte()))),
             _ => node.stop(now),
         }

@@ -5,9 +5,7 @@
 use midge::Address;
 use midge::limits::MTU_BYTES;
 use midge::seal::{Cipher, Key, Keyring, SESSION_BYTES, XChaCha20Poly1305};
-use midge::wire::key_notice::{self, KeyNotice};
-use midge::wire::source_probe::SourceProbe;
-use midge::wire::{Header, Section, Token, VERSION, open};
+use midge::wire::{Section, VERSION, open};
 
 use crate::CLUSTER;
 
@@ -26,15 +24,6 @@ const INTRODUCTION: u8 = 0x80;
 /// The keyring of each node. Its only key is `KEY`.
 pub fn keyring() -> Keyring {
     Keyring::new(&XChaCha20Poly1305, Key::new(KEY))
-}
-
-/// Whether this is a key notice or a probe. Section 1.13 of `docs/wire.md` has these datagrams, which no node seals.
-pub fn needs_no_key(bytes: &[u8]) -> bool {
-    let has_no_header = KeyNotice::read(bytes).is_some() || SourceProbe::read(bytes).is_some();
-    has_no_header && key_notice::is_of(CLUSTER, bytes)
-        || open(CLUSTER, bytes).is_ok_and(|it| {
-            it.header == Header::default() && it.sections().eq([Section::Ping(Token(*b"key?"))])
-        })
 }
 
 /// The plain form of a sealed datagram to this address.

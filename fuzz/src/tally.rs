@@ -1,10 +1,10 @@
 //! Counts sections by type.
 
 use midge::wire::{Datagram, PartSection, Section, kind};
-use midge::{Address, lock, message};
+use midge::{council, lock, message};
 
 /// All types of sections, with their names.
-pub const SECTIONS: [(u8, &str); 39] = [
+pub const SECTIONS: [(u8, &str); 25] = [
     (kind::PING, "ping"),
     (kind::ACK, "ack"),
     (kind::PING_REQ, "ping-req"),
@@ -17,22 +17,6 @@ pub const SECTIONS: [(u8, &str); 39] = [
     (kind::PAGE, "page"),
     (kind::BUCKETS, "buckets"),
     (kind::REFUSED, "refused"),
-    (kind::PRE_VOTE, "pre-vote"),
-    (kind::PRE_VOTED, "pre-voted"),
-    (kind::VOTE, "vote"),
-    (kind::VOTED, "voted"),
-    (kind::APPEND, "append"),
-    (kind::APPEND_ACK, "append-ack"),
-    (kind::BEACON, "beacon"),
-    (kind::ASK, "ask"),
-    (kind::ANSWER, "answer"),
-    (kind::CHANGE_FROM, "change-from"),
-    (kind::INQUIRY, "inquiry"),
-    (kind::ENDED, "ended"),
-    (kind::CLAIM_CHECK, "claim check"),
-    (kind::VOTER_LIMITS, "voter-limits"),
-    (kind::PREDECESSOR, "predecessor"),
-    (kind::CONSTANTS, "constants"),
     (kind::LOCK_REQUEST, "lock-request"),
     (kind::LOCK_ANSWER, "lock-answer"),
     (kind::LOCK_GRANT, "lock-grant"),
@@ -44,6 +28,8 @@ pub const SECTIONS: [(u8, &str); 39] = [
     (kind::MESSAGE_ACCEPT, "message-accept"),
     (kind::MESSAGE_CHUNK, "message-chunk"),
     (kind::MESSAGE_ACK, "message-ack"),
+    (kind::COUNCIL_REQUEST, "council-request"),
+    (kind::COUNCIL_NOTE, "council-note"),
 ];
 
 // The build fails if a section type has no row in `SECTIONS`.
@@ -83,9 +69,8 @@ impl Tally {
     pub fn add(&mut self, datagram: &Datagram<'_>) {
         for section in datagram.sections() {
             let is_valid = match section {
-                Section::Council(section) => is_valid_council_section(&section),
                 Section::Unknown(kind, _) => datagram.part_section(kind).is_some_and(|it| {
-                    it.known_constants().is_some() || is_valid_lock_or_message_section(it)
+                    council::Section::decode(&it).is_some() || is_valid_lock_or_message_section(it)
                 }),
                 _ => true,
             };
@@ -104,20 +89,6 @@ impl Tally {
     pub fn counts(&self) -> impl Iterator<Item = u64> {
         self.0.into_iter()
     }
-}
-
-/// Whether a council section can be decoded.
-fn is_valid_council_section(section: &PartSection<'_>) -> bool {
-    section.decode(Address::NONE, Address::NONE).is_some()
-        || section.beacon().is_some()
-        || section.ask().is_some()
-        || section.answer().is_some()
-        || section.change_from().is_some()
-        || section.inquiry().is_some()
-        || section.ended().is_some()
-        || section.claim_check().is_some()
-        || section.voter_limits().is_some()
-        || section.predecessor().is_some()
 }
 
 /// Whether this is a well-formed section of locks or messages. A lock request or a lock answer with an empty list
