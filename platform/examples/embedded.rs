@@ -38,7 +38,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .bootstrap_members(MEMBERS)
         .state_dir(state_dir.to_str().ok_or("the path of the state directory is not UTF-8")?)
         .start()?;
-    agent.while_leader(report);
+    agent.while_leader(report).check()?;
 
     let events = agent.events();
     thread::spawn(|| {
