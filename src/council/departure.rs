@@ -82,6 +82,10 @@ impl Departure {
         self.deadline = now + LIMIT + kernel.constants().promise();
         // Each datagram has the mood in its header.
         swim.set_condition(condition_of(mood));
+        // A member without a vote leaves at once, and its goodbyes would use up the gossip about that.
+        if mood == Mood::Leaves && !kernel.record().has_vote() {
+            return;
+        }
         for voter in kernel.record().state.configuration.voters() {
             swim.request_details(voter.address);
         }

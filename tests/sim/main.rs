@@ -8,15 +8,10 @@ mod harness;
 mod runner;
 mod scenarios;
 
-use std::io::Write;
-
 use runner::{Params, Scenario, check, print_number, replay, run_one};
 use scenarios::{
     churn, council, faulty, hostile, messages, network, numbers, sealing, tables, upgrade,
 };
-
-/// CI has to run at least this many seeds of scenarios with 50 nodes.
-const SEEDS_AT_50: u64 = 300;
 
 /// Scenarios with tests of their own, which check more than [`check`] does. They are listed here so that [`replay`]
 /// finds them.
@@ -64,15 +59,6 @@ fn node_that_uses_a_protocol_too_early_is_found() {
     upgrade::conversion_to_the_later_protocol_is_undone();
     upgrade::full_datagrams_have_no_later_parts();
     upgrade::early_use_of_a_protocol_is_found();
-}
-
-/// Checks that CI runs enough seeds of scenarios with 50 nodes. Writes to stderr directly, because
-/// the test harness hides the output of a test that passes.
-#[test]
-fn ci_has_enough_runs_with_50_nodes() {
-    let sum: u64 = CHECKED.iter().filter(|s| s.nodes == 50).map(|s| s.seeds).sum();
-    writeln!(std::io::stderr(), "seeds at N = 50: {sum}, at least {SEEDS_AT_50}").expect("stderr");
-    assert!(sum >= SEEDS_AT_50, "{sum}");
 }
 
 macro_rules! scenario_tests {

@@ -8,6 +8,7 @@ use midge::seal::SESSION_BYTES;
 use midge::wire::PROTOCOL;
 use midge::{Config, Incarnation, Instant, NodeId};
 
+use super::Micros;
 use super::faulty::{Fault, Faulty};
 use super::later::{Build, Later};
 use super::machine::{self, Capacity};
@@ -15,13 +16,9 @@ use super::process::{HostId, Meter, Process, ProcessId, Slow};
 use super::sealing::{KEY, keyring_of};
 use super::truth::BoundedClock;
 use super::world::{CLUSTERS, World};
-use super::{Micros, SECOND};
 
 /// The Unix time when virtual time is 0, in milliseconds.
 pub(crate) const UNIX_START_MS: u64 = 1_750_000_000_000;
-
-/// A node that is told to leave has left after this time, even if it is paused meanwhile.
-const LONGEST_LEAVE: Micros = 180 * SECOND;
 
 /// The source of a node's epoch.
 #[derive(Clone, Copy, Debug)]
@@ -241,9 +238,7 @@ impl World {
     /// Lets a node leave. Its process stops when it has left.
     pub(crate) fn leave(&mut self, process: ProcessId) {
         let now = self.read_clocks(process);
-        let Process { host, incarnations: ref own, .. } = self.processes[process];
-        let incarnation = own.last().copied().unwrap_or_default();
-        self.hosts[host].left.push((incarnation, self.now + LONGEST_LEAVE));
+        let host = self.processes[process].host;
         self.processes[process].leaving = true;
         self.changed = true;
         self.note(host, format_args!("is told to leave"));

@@ -48,6 +48,9 @@ const ROWS_PER_PAGE: u64 = 37;
 /// For this long after a node has left, other nodes may still mark it as live, unless they have marked it as left.
 const LEFT_IS_FINAL_AFTER: u64 = 60 * SECOND;
 
+/// A node that says that it leaves has left after this time, even if it is paused meanwhile.
+const LONGEST_LEAVE: u64 = 180 * SECOND;
+
 /// A [wall](Net::block) between two hosts can cause a suspicion. This is how long the suspicion may last after the wall
 /// is removed, as a multiple of the shortest suspicion timeout. Within three such timeouts, the suspect is told of the
 /// suspicion again. Within the fourth, its refutation arrives.
@@ -61,6 +64,7 @@ const HEADERS_V6: u64 = 48;
 struct Summary {
     own: Incarnation,
     own_address: Address,
+    is_leaving: bool,
     digest: u32,
     live: u32,
     rows: u32,
@@ -398,6 +402,10 @@ impl World {
                 self.fail(process, "its own incarnation decreased");
             }
         }
+        let left = &mut self.hosts[self.processes[process].host].left;
+        if summary.is_leaving && left.last().is_none_or(|(life, _)| *life != summary.own) {
+            left.push((summary.own, self.now + LONGEST_LEAVE));
+        }
         if summary.live > summary.capacity || summary.rows > summary.capacity {
             self.fail(process, "its table holds more than it has room for");
         }
@@ -413,6 +421,7 @@ impl World {
         Some(Summary {
             own: status.own.incarnation,
             own_address: status.own.address,
+            is_leaving: status.leaving,
             digest: status.digest,
             live: status.alive + status.suspect,
             rows: status.alive + status.suspect + status.failed + status.left,

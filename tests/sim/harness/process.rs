@@ -29,7 +29,7 @@ pub(crate) struct Host {
     pub(crate) clusters: u8,
     /// The highest incarnation that a node at this address has ever had.
     pub(crate) incarnation: Incarnation,
-    /// The nodes on this host that were told to leave: their incarnations then, and when they have left at the latest.
+    /// The nodes on this host that have begun to say that they leave: their incarnations then, and when they have left at the latest.
     pub(crate) left: Vec<(Incarnation, Micros)>,
     pub(crate) disk: Disk,
     /// How the last node was started here.

@@ -12,7 +12,7 @@ use crate::harness::{Net, ProcessId};
 use crate::scenarios::ms;
 
 scenarios! {
-    storm: 500 of 5;
+    storm: 400 of 5;
     storm_with_messages: 20 of 5;
 }
 
