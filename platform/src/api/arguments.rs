@@ -7,7 +7,7 @@ use midge::{Address, Duration, Member};
 use super::Api;
 use crate::address::{DEFAULT_PORT, parse_address};
 use crate::http::{ContentType, Next, Reply, Request, StatusCode};
-use crate::text::{parse_decimal, parse_id, same_word};
+use crate::text::{cut, parse_decimal, parse_id, parts, same_word};
 
 /// The greatest length of an argument that names a member, in bytes.
 pub(super) const NODE_BYTES: usize = 64;
@@ -64,12 +64,38 @@ pub(super) fn accepts(request: &Request<'_>, name: &[u8]) -> bool {
     request.header("accept").any(contains)
 }
 
-/// Whether an argument is on (`NAME` or `NAME=1`) or off (`NAME=0` or missing). `None` if it has another value.
+/// Checks that each argument has one of the `known` names, and a value. If not, writes the error and returns `false`.
+/// Otherwise a misspelt name, or an unset variable in a script, would silently choose the default: for `tag`, everybody.
+pub(super) fn accept_arguments(
+    request: &Request<'_>,
+    known: &str,
+    content: ContentType,
+    reply: &mut Reply<'_>,
+) -> bool {
+    // Libraries that build URLs may leave a `?` or `&` with nothing after it. That is no argument.
+    for pair in parts(request.query, b'&').filter(|pair| !pair.is_empty()) {
+        let (name, value) = cut(pair, b'=').unwrap_or((pair, ""));
+        let why: &dyn fmt::Display = if known.is_empty() {
+            &"unknown; this request takes no arguments"
+        } else if !parts(known, b' ').any(|it| it == name) {
+            &format_args!("unknown; this request takes: {known}")
+        } else if value.is_empty() {
+            &"empty; give a value"
+        } else {
+            continue;
+        };
+        refuse(reply, content, StatusCode::BadRequest, ("argument", name), why);
+        return false;
+    }
+    true
+}
+
+/// Whether an argument is on (`NAME=1`) or off (`NAME=0` or missing). `None` if it has another value.
 #[inline(never)]
 pub(super) fn read_switch(request: &Request<'_>, name: &str) -> Option<bool> {
     match request.argument(name, &mut [0; 4]) {
         Ok(None | Some("0")) => Some(false),
-        Ok(Some("1" | "")) => Some(true),
+        Ok(Some("1")) => Some(true),
         _ => None,
     }
 }

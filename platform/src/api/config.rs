@@ -115,9 +115,6 @@ fn write_constants(constants: &Constants, content: ContentType, reply: &mut Repl
 }
 
 fn read_changes(request: &Request<'_>) -> Result<Changes, &'static str> {
-    if request.argument("claim_lease_ms", &mut []) != Ok(None) {
-        return Err("claim_lease_ms is fixed when the council is founded; see --claim-lease");
-    }
     let read = |name| {
         let mut space = [0; 16];
         let text = request.argument(name, &mut space).map_err(|_| NOT_A_NUMBER)?;

@@ -5,8 +5,8 @@
 //! 1. Write its handler: a method of [`Api`] with the arguments of [`Answer::Page`]. The end of `change_log` in
 //!    `settings.rs` shows how a handler fills a template, and `http/template.rs` explains the placeholders. If the
 //!    handler is in a new file, add this file to the modules in `mod.rs`, and to the list at the top of `mod.rs`.
-//! 2. Add a row to [`Api::endpoints`], with [`Access::Read`] and [`Answer::Page`]. If an answer can exceed `BODY_ROOM`
-//!    bytes (`http/reply.rs`), use [`Answer::Pages`], as `members.rs` does.
+//! 2. Add a row to [`Api::endpoints`], with [`Access::Read`], the names of the arguments, and [`Answer::Page`]. If an
+//!    answer can exceed `BODY_ROOM` bytes (`http/reply.rs`), use [`Answer::Pages`], as `members.rs` does.
 //! 3. Write a test in `platform/src/api/tests/`, and a section in `docs/api.md`. Describe the endpoint in
 //!    `docs/openapi.json`; its `summary` there must be the description from the row. Add a request to
 //!    `answers_are_as_described` in `platform/tests/process/description.rs`.
@@ -15,7 +15,7 @@
 use midge::limits::MESSAGE_BYTES;
 
 use super::Api;
-use super::arguments::content_type;
+use super::arguments::{accept_arguments, content_type};
 use super::inbox::INBOX;
 use super::leader_requests::token_in;
 use super::messages::number_in;
@@ -30,6 +30,8 @@ use Answer::{Page, Pages};
 pub(super) struct Endpoint<A> {
     access: Access,
     path: &'static str,
+    /// The names of all arguments that the query may have, with spaces between them.
+    arguments: &'static str,
     answer: Answer<A>,
     /// What the endpoint does, as in the list in `docs/api.md`.
     #[cfg(test)]
@@ -104,6 +106,7 @@ type Resume<A> = fn(&mut A, &Request<'_>, Cursor, &mut Reply<'_>) -> Next;
 const fn row<A>(
     access: Access,
     path: &'static str,
+    arguments: &'static str,
     answer: Answer<A>,
     about: &'static str,
 ) -> Endpoint<A> {
@@ -111,6 +114,7 @@ const fn row<A>(
     Endpoint {
         access,
         path,
+        arguments,
         answer,
         #[cfg(test)]
         about,
@@ -125,38 +129,39 @@ impl<const N: usize> Api<'_, N> {
         Self: 'e,
     {
         &const { [
-            row(Read, "/v1/members", Pages(Self::members, Self::resume_members), "the members, all or by state and tag"),
-            row(Read, "/v1/status", Page(Self::status), "the agent and its node at a glance"),
-            row(Read, "/v1/leader", Pages(Self::leader, Self::resume_leader), "the leader, and whether its lease is valid"),
-            row(Read, "/v1/voters", Pages(Self::voters, Self::resume_voters), "the voters, which elect the leader"),
-            row(Change, "/v1/transfer", Pages(Self::transfer, Self::resume_transfer), "transfers the leadership to another voter"),
-            row(Read, "/v1/config", Page(Self::config), "the constants of the council, such as the lease"),
-            row(Change, "/v1/config", Pages(Self::set_config, Self::resume_set_config), "changes constants of the council"),
-            row(Read, "/v1/recover", Pages(Self::recovery_plan, Self::resume_recovery_plan), "whether a forced recovery is possible"),
-            row(Change, "/v1/recover", Page(Self::recover), "makes this node the only voter after most voters are lost for good"),
-            row(Read, "/v1/locks", Pages(Self::list_locks, Self::resume_list_locks), "who holds which lock, and who waits"),
-            row(Take, "/v1/locks/NAME", Pages(Self::take_lock, Self::resume_take_lock), "takes a lock"),
-            row(Read, "/v1/locks/NAME", Page(Self::show_lock), "whether a lock is still held"),
-            row(Change, "/v1/locks/NAME/renew", Page(Self::renew_lock), "holds a lock for longer"),
-            row(Release, "/v1/locks/NAME", Page(Self::release_lock), "releases a lock"),
-            row(Message, "/v1/send", Pages(Self::send, Self::resume_send), "sends a message to the leader"),
-            row(Message, "/v1/broadcast", Pages(Self::broadcast, Self::resume_broadcast), "sends a message to all members, or to those with some tags"),
-            row(Receive, INBOX, Pages(Self::next_message, Self::resume_next_message), "waits for the next message to this node"),
-            row(Message, "/v1/inbox/ID", Pages(Self::answer_message, Self::resume_answer_message), "answers a message"),
-            row(Ask, "/v1/keys", Pages(Self::list_keys, Self::resume_list_keys), "which keys the members have"),
-            row(Change, "/v1/keys", Pages(Self::change_keys, Self::resume_change_keys), "lets the whole cluster seal with a key, or refuse one"),
-            row(Read, "/v1/clock", Page(Self::clock), "true time, as a window"),
-            row(Read, "/v1/events", Pages(Self::events, Self::resume_events), "events, as they happen"),
-            row(Read, "/v1/stats", Page(Self::stats), "the counters of the agent"),
-            row(Monitor, "/metrics", Pages(Self::metrics, Self::resume_metrics), "metrics for Prometheus"),
-            row(Read, "/", Page(Self::status_page), "the status page, for a browser"),
-            row(Change, "/v1/join", Page(Self::join), "adds an address or a name to join through"),
-            row(Change, "/v1/leave", Pages(Self::leave, Self::resume_leave), "leaves the cluster"),
-            row(Change, "/v1/forget", Page(Self::forget), "marks a failed member as left"),
-            row(Change, "/v1/tags", Pages(Self::change_tags, Self::resume_hold_tag), "sets or removes a tag of this node"),
-            row(Change, "/v1/log", Page(Self::change_log), "sets the level of the log"),
-            row(Monitor, "/healthz", Page(Self::health), "whether the agent runs"),
-            row(Monitor, "/readyz", Page(Self::readiness), "whether the node has joined"),
+            row(Read, "/v1/members", "state tag quiet", Pages(Self::members, Self::resume_members), "the members, all or by state and tag"),
+            row(Read, "/v1/status", "", Page(Self::status), "the agent and its node at a glance"),
+            row(Read, "/v1/leader", "for confirm job", Pages(Self::leader, Self::resume_leader), "the leader, and whether its lease is valid"),
+            row(Read, "/v1/voters", "", Pages(Self::voters, Self::resume_voters), "the voters, which elect the leader"),
+            row(Change, "/v1/transfer", "to", Pages(Self::transfer, Self::resume_transfer), "transfers the leadership to another voter"),
+            row(Read, "/v1/config", "", Page(Self::config), "the constants of the council, such as the lease"),
+            row(Change, "/v1/config", "lease_ms promise_ms drift_ppm heartbeat_ms voters", Pages(Self::set_config, Self::resume_set_config), "changes constants of the council"),
+            row(Read, "/v1/recover", "", Pages(Self::recovery_plan, Self::resume_recovery_plan), "whether a forced recovery is possible"),
+            row(Change, "/v1/recover", "force", Page(Self::recover), "makes this node the only voter after most voters are lost for good"),
+            row(Read, "/v1/locks", "", Pages(Self::list_locks, Self::resume_list_locks), "who holds which lock, and who waits"),
+            row(Take, "/v1/locks/NAME", "slots wait ttl hold request", Pages(Self::take_lock, Self::resume_take_lock), "takes a lock"),
+            row(Read, "/v1/locks/NAME", "token", Page(Self::show_lock), "whether a lock is still held"),
+            row(Change, "/v1/locks/NAME/renew", "token", Page(Self::renew_lock), "holds a lock for longer"),
+            row(Release, "/v1/locks/NAME", "token", Page(Self::release_lock), "releases a lock"),
+            row(Message, "/v1/send", "timeout", Pages(Self::send, Self::resume_send), "sends a message to the leader"),
+            row(Message, "/v1/broadcast", "timeout tag", Pages(Self::broadcast, Self::resume_broadcast), "sends a message to all members, or to those with some tags"),
+            row(Receive, INBOX, "kind wait", Pages(Self::next_message, Self::resume_next_message), "waits for the next message to this node"),
+            row(Message, "/v1/inbox/ID", "failed declined", Pages(Self::answer_message, Self::resume_answer_message), "answers a message"),
+            row(Ask, "/v1/keys", "", Pages(Self::list_keys, Self::resume_list_keys), "which keys the members have"),
+            row(Change, "/v1/keys", "use remove without", Pages(Self::change_keys, Self::resume_change_keys), "lets the whole cluster seal with a key, or refuse one"),
+            row(Read, "/v1/clock", "", Page(Self::clock), "true time, as a window"),
+            row(Read, "/v1/events", "since", Pages(Self::events, Self::resume_events), "events, as they happen"),
+            row(Read, "/v1/stats", "", Page(Self::stats), "the counters of the agent"),
+            row(Monitor, "/metrics", "", Pages(Self::metrics, Self::resume_metrics), "metrics for Prometheus"),
+            row(Read, "/", "", Page(Self::status_page), "the status page, for a browser"),
+            row(Change, "/v1/join", "addr", Page(Self::join), "adds an address or a name to join through"),
+            row(Change, "/v1/leave", "wait", Pages(Self::leave, Self::resume_leave), "leaves the cluster"),
+            row(Change, "/v1/forget", "node", Page(Self::forget), "marks a failed member as left"),
+            row(Read, "/v1/tags", "", Page(Self::show_tags), "the tags of this node"),
+            row(Change, "/v1/tags", "set hold remove", Pages(Self::change_tags, Self::resume_hold_tag), "sets or removes a tag of this node"),
+            row(Change, "/v1/log", "level", Page(Self::change_log), "sets the level of the log"),
+            row(Monitor, "/healthz", "", Page(Self::health), "whether the agent runs"),
+            row(Monitor, "/readyz", "leader leads", Page(Self::readiness), "whether the node has joined"),
         ] }
     }
 
@@ -187,6 +192,9 @@ impl<const N: usize> Api<'_, N> {
         };
         if endpoint.verb() != request.verb {
             reply.wrong_method(content, Self::allowed_methods(request.path));
+            return Next::Done;
+        }
+        if !accept_arguments(request, endpoint.arguments, content, reply) {
             return Next::Done;
         }
         match endpoint.answer {
@@ -265,9 +273,10 @@ impl<const N: usize> Api<'_, N> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::tests::described_endpoints;
 
-    /// The method, the path and the description of each endpoint.
-    fn rows() -> impl Iterator<Item = (&'static str, &'static str, &'static str)> {
+    /// The method, the path, the arguments and the description of each endpoint.
+    fn rows() -> impl Iterator<Item = [&'static str; 4]> {
         Api::<'_, 8>::endpoints().iter().map(|endpoint| {
             let method = match endpoint.verb() {
                 Verb::Get => "GET",
@@ -276,14 +285,14 @@ mod tests {
                 Verb::Delete => "DELETE",
                 _ => unreachable!("no endpoint has another method"),
             };
-            (method, endpoint.path, endpoint.about)
+            [method, endpoint.path, endpoint.arguments, endpoint.about]
         })
     }
 
     #[test]
     fn documentation_lists_every_endpoint() {
         let mut list = "| request | what it does |\n|---|---|\n".to_string();
-        for (method, path, about) in rows() {
+        for [method, path, _, about] in rows() {
             list += &format!("| `{method} {path}` | {about} |\n");
         }
         let document = include_str!("../../../docs/api.md");
@@ -291,25 +300,16 @@ mod tests {
     }
 
     #[test]
-    fn openapi_describes_every_endpoint() {
-        let document = include_str!("../../../docs/openapi.json");
-        let document: serde_json::Value = serde_json::from_str(document).expect("JSON");
-        let mut described = Vec::new();
-        for (path, operations) in document["paths"].as_object().expect("paths") {
-            for (method, operation) in operations.as_object().expect("operations") {
-                if let Some(about) = operation["summary"].as_str() {
-                    described.push((method.to_uppercase(), path.clone(), about.to_string()));
-                }
-            }
-        }
+    fn openapi_describes_every_endpoint_and_its_arguments() {
+        let mut described = described_endpoints();
         let mut expected: Vec<_> = rows()
-            .map(|(method, path, about)| {
+            .map(|[method, path, arguments, about]| {
                 // `NAME` is `{name}` in `docs/openapi.json`.
                 let parts = path.split('/').map(|part| match part.to_lowercase() {
                     lower if lower != part => format!("{{{lower}}}"),
                     same => same,
                 });
-                (method.into(), parts.collect::<Vec<_>>().join("/"), about.into())
+                [method, &parts.collect::<Vec<_>>().join("/"), arguments, about].map(String::from)
             })
             .collect();
         described.sort();

@@ -19,9 +19,6 @@ impl<const N: usize> Api<'_, N> {
         let Some(node) = read_required(request, "node", &mut space, content, reply, MISSING) else {
             return;
         };
-        if node.is_empty() {
-            return reply.error(StatusCode::BadRequest, content, &MISSING);
-        }
         match self.forget_member(node) {
             Ok(address) => {
                 let templates = "forgotten: !a\n|{\"forgotten\":!a}\n";

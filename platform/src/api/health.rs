@@ -20,9 +20,12 @@ impl<const N: usize> Api<'_, N> {
         reply: &mut Reply<'_>,
     ) {
         let status = self.node.status();
-        // For both arguments, a malformed value counts as 1.
-        let needs_leader = read_switch(request, "leader") != Some(false);
-        let has_to_lead = read_switch(request, "leads") != Some(false);
+        let Some(needs_leader) = read_switch(request, "leader") else {
+            return reply.error(StatusCode::BadRequest, content, &"leader is 0 or 1");
+        };
+        let Some(has_to_lead) = read_switch(request, "leads") else {
+            return reply.error(StatusCode::BadRequest, content, &"leads is 0 or 1");
+        };
         let is_unfit = |valid| match valid {
             Validity::Yes(_) => false,
             // Another node seems to lead.

@@ -216,7 +216,10 @@ impl<const N: usize> Api<'_, N> {
         );
         let given = request.argument("without", &mut space).map_err(|_| malformed)?;
         let mut excluded = Excluded::default();
-        for member in parts(given.unwrap_or_default(), b',').filter(|member| !member.is_empty()) {
+        for member in given.into_iter().flat_map(|given| parts(given, b',')) {
+            if member.is_empty() {
+                return Err(malformed);
+            }
             if member == "locks=no" {
                 excluded.without_locks = true;
                 continue;

@@ -1,4 +1,4 @@
-//! `POST /v1/tags` and `POST /v1/log`: change the tags and the log level of a running agent.
+//! `/v1/tags` and `/v1/log`: the tags and the log level of a running agent.
 
 use midge::limits::TAGS_BYTES;
 use midge::{ConfigError, Instant};
@@ -26,6 +26,20 @@ enum Action {
 }
 
 impl<const N: usize> Api<'_, N> {
+    pub(super) fn show_tags(
+        &mut self,
+        _: &Request<'_>,
+        content: ContentType,
+        reply: &mut Reply<'_>,
+    ) {
+        let tags = self.node.status().own.tags;
+        let write =
+            |page: &mut TextBuffer<'_>, _, in_json| members::write_tags(page, in_json, tags);
+        let templates = "tags: !a\n|{\"tags\":!a,\"trouble\":null}\n";
+        let values = Values { write: &write, ..Values::NONE };
+        reply.answer(StatusCode::Ok, content, templates, &values);
+    }
+
     /// Sets, holds or removes one tag of this node.
     pub(super) fn change_tags(
         &mut self,
@@ -51,12 +65,7 @@ impl<const N: usize> Api<'_, N> {
             refuse(reply, content, status, ("tag", tag), &refusal);
             return Next::Done;
         }
-        let tags = self.node.status().own.tags;
-        let write =
-            |page: &mut TextBuffer<'_>, _, in_json| members::write_tags(page, in_json, tags);
-        let templates = "tags: !a\n|{\"tags\":!a,\"trouble\":null}\n";
-        let values = Values { write: &write, ..Values::NONE };
-        reply.answer(StatusCode::Ok, content, templates, &values);
+        self.show_tags(request, content, reply);
         if action == Action::Hold { HOLDS } else { Next::Done }
     }
 

@@ -277,6 +277,24 @@ impl World<Cluster> {
     }
 }
 
+/// The method, the path, the arguments and the summary of each endpoint in `docs/openapi.json`.
+pub(super) fn described_endpoints() -> Vec<[String; 4]> {
+    let document: Value = serde_json::from_str(include_str!("../../../docs/openapi.json")).unwrap();
+    let mut described = Vec::new();
+    for (path, operations) in document["paths"].as_object().expect("paths") {
+        for (method, operation) in operations.as_object().expect("operations") {
+            let Some(about) = operation["summary"].as_str() else { continue };
+            let names: Vec<_> = (operation["parameters"].as_array().into_iter().flatten())
+                .map(|it| it["$ref"].as_str().map_or(it, |to| document.pointer(&to[1..]).unwrap()))
+                .filter(|parameter| parameter["in"] == "query")
+                .map(|parameter| parameter["name"].as_str().expect("a name"))
+                .collect();
+            described.push([method.to_uppercase(), path.clone(), names.join(" "), about.into()]);
+        }
+    }
+    described
+}
+
 fn json(answer: &Answer) -> Value {
     assert_eq!(answer.header("Content-Type"), Some("application/json"));
     assert!(answer.text().ends_with('\n'));

@@ -13,7 +13,7 @@ use super::connection::{
     LEAVE_TIMEOUT_SECS, TIMEOUT_SECS, connect_to_agent, explain, receive, receive_from_leaving,
     send_all,
 };
-use super::options::Options;
+use super::options::{Options, Value};
 use super::response::{BUFFER_BYTES, BodySink, Broken, Response, Source, error_text};
 use super::{Failure, write};
 use crate::address::{DEFAULT_PORT, parse_target};
@@ -22,7 +22,7 @@ use crate::lines::{items, trim};
 use crate::logger::complain;
 use crate::os;
 use crate::socket::Socket;
-use crate::text::{Excerpt, cut};
+use crate::text::{Excerpt, cut, parts};
 
 const WATCH_INTERVAL_MS: u16 = 1_000;
 
@@ -138,8 +138,10 @@ pub(super) fn tag(options: &Options) -> Result<(), Failure> {
     let start = match (operands.next(), operands.next()) {
         (Some("set"), Some(_)) => "POST /v1/tags?set=",
         (Some("rm"), Some(_)) => "POST /v1/tags?remove=",
-        // No tag has an empty key, so this request removes nothing. The agent answers with the tags.
-        (None, _) => return send_change(options, "POST /v1/tags?remove=", ""),
+        (None, _) => {
+            let mut space = [0; REQUEST_BYTES];
+            return ask(options, &start_request(&mut space, "GET /v1/tags"), TEXT, &mut write);
+        }
         _ => return Err(Failure::usage(format_args!("say `tag set KEY=VALUE` or `tag rm KEY`"))),
     };
     // All tags to set are checked before the first one is sent.
@@ -216,26 +218,29 @@ pub(super) fn push_argument(request: &mut TextBuffer<'_>, name: &str, value: &st
     }
 }
 
-/// Appends the values of an option that chooses members. An empty value is an error. Otherwise, `--tag "$ROLE"` would
-/// choose all members if `ROLE` is not set.
+/// Appends the values of an option that chooses members. An empty item is an error, also the last one. Otherwise,
+/// `--tag "$ROLE"` or `--tag "zone=a,$ROLE"` would choose too many members if `ROLE` is not set.
 pub(super) fn list_argument(
     options: &Options,
     option: &'static str,
     mut name: &str,
     request: &mut TextBuffer<'_>,
 ) -> Result<(), Failure> {
-    options.items(option, &mut |value| {
+    options.for_each_value(option, &mut |value| {
         // The variable `MIDGE_TAG` sets the tags of an agent. It does not choose members.
         if option == "tag" && value.from_environment {
             return Ok(());
         }
-        if value.text.is_empty() {
-            return Err(Failure::usage(format_args!(
-                "{value} is empty; give a value, or leave out the option"
-            )));
+        for text in parts(value.text, b',').map(trim) {
+            if text.is_empty() {
+                let item = Value { text, ..value };
+                return Err(Failure::usage(format_args!(
+                    "{item} is empty; give a value, also after each comma, or leave out the option"
+                )));
+            }
+            // The name comes before the first value, and a comma before each later one.
+            push_argument(request, core::mem::replace(&mut name, ","), text);
         }
-        // The name comes before the first value, and a comma before each later one.
-        push_argument(request, core::mem::replace(&mut name, ","), value.text);
         Ok(())
     })
 }

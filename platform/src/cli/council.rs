@@ -4,7 +4,6 @@ use super::client::{ask, content_type, get, push_argument, show, start_request};
 use super::leadership::says_yes;
 use super::options::{Options, Value};
 use super::{Failure, client, write};
-use crate::api::CONSTANTS;
 use crate::http::PAGE_BYTES;
 use crate::lines::trim;
 use crate::text::{Excerpt, cut, parse_number};
@@ -50,8 +49,8 @@ pub(super) fn transfer(options: &Options) -> Result<(), Failure> {
             "NODE: `` is empty; name a voter, or leave out NODE to let the leader choose"
         )));
     }
-    let node = node.unwrap_or_default();
-    client::send_change(options, "POST /v1/transfer?to=", node)
+    let start = if node.is_some() { "POST /v1/transfer?to=" } else { "POST /v1/transfer" };
+    client::send_change(options, start, node.unwrap_or_default())
 }
 
 /// Runs `config get` and `config set`. If one of the given values is invalid, `config set` changes nothing.
@@ -72,13 +71,8 @@ pub(super) fn config(options: &Options) -> Result<(), Failure> {
     let mut request = start_request(&mut space, "POST /v1/config");
     let mut separator = "?";
     for change in changes.map(trim) {
-        // The agent ignores unknown keys, so a misspelt key has to be found here.
-        let is_known = |key| CONSTANTS.contains(&key) || key == "claim_lease_ms";
-        if !cut(change, b'=').is_some_and(|(key, _)| is_known(key)) {
-            return Err(Failure::usage(format_args!(
-                "`{}` is not KEY=VALUE with a known key",
-                Excerpt(change)
-            )));
+        if cut(change, b'=').is_none() {
+            return Err(Failure::usage(format_args!("`{}` is not KEY=VALUE", Excerpt(change))));
         }
         push_argument(&mut request, core::mem::replace(&mut separator, "&"), change);
     }

@@ -262,7 +262,11 @@ impl Options {
 
     /// Calls `take` with each value that the option has in the arguments. If it has none there, calls `take` with the
     /// value of its variable.
-    fn for_each_value(&self, name: &'static str, take: &mut Take<'_>) -> Result<(), Failure> {
+    pub(crate) fn for_each_value(
+        &self,
+        name: &'static str,
+        take: &mut Take<'_>,
+    ) -> Result<(), Failure> {
         let mut given = false;
         let mut reader = self.reader();
         while let Some((option, text)) = reader.next() {

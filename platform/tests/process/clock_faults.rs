@@ -91,7 +91,7 @@ fn successor_waits_for_a_client_lease_on_slewed_clocks() {
 fn leader_paused_during_a_request_does_not_claim_to_lead() {
     let clock = libc::CLOCK_MONOTONIC_RAW.into();
     let council = start_council([("PAUSE_AFTER", clock); 3]);
-    for path in ["/v1/leader?pause", "/v1/status?pause", "/readyz?leader=1&pause"] {
+    for path in ["/v1/leader#pause", "/v1/status#pause", "/readyz?leader=1#pause"] {
         let leader = council.leader_after(0);
         let agent = &council.agents[leader.agent];
         let api = agent.api().to_owned();
@@ -119,7 +119,7 @@ fn leader_steps_down_after_its_machine_slept() {
     let council = start_council([("SLEW_PPM", 0); 3]);
     let leader = council.leader_after(0);
     let agent = &council.agents[leader.agent];
-    let answer = agent.get("/v1/leader?sleep").expect("an answer");
+    let answer = agent.get("/v1/leader#sleep").expect("an answer");
     assert_eq!(answer["valid"], "no", "{answer}");
     agent.wait_for_log(&["warn disruption=slept", "slept_ms="]);
     council.leader_after(leader.token);
@@ -143,7 +143,7 @@ fn lead_learns_of_a_disruption_from_the_agent() {
         let lead =
             scope.spawn(|| midge(&["lead", "--api", api, "--wait=0", "--", "sh", "-c", job, file]));
         eventually("the command runs", || fs::metadata(file).map_err(|error| error.to_string()));
-        assert_eq!(agent.get("/v1/leader?sleep").expect("an answer")["disruptions"], 1);
+        assert_eq!(agent.get("/v1/leader#sleep").expect("an answer")["disruptions"], 1);
         lead.join().expect("midge lead ends")
     });
     assert_eq!((output.status.code(), stderr(&output).as_str()), (Some(125), PAUSED));
@@ -156,7 +156,7 @@ fn agent_notices_a_step_of_its_clock() {
         let council = start_council([("STEP_MS", step_ms); 3]);
         let leader = council.leader_after(0);
         let agent = &council.agents[leader.agent];
-        let answer = agent.get("/v1/leader?step").expect("an answer");
+        let answer = agent.get("/v1/leader#step").expect("an answer");
         assert_eq!(answer["valid"], "no", "{step_ms} ms: {answer}");
         agent.wait_for_log(&["warn disruption=slept"]);
         council.leader_after(leader.token);

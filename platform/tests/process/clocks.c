@@ -9,7 +9,7 @@
  *
  * SLEEP_MS=N    after a request that contains "sleep", CLOCK_BOOTTIME and CLOCK_REALTIME_COARSE gain N ms, or else
  *               50 ms, as if the machine had slept.
- * STEP_MS=N     after a request that contains "?step", CLOCK_MONOTONIC_RAW steps by N ms, as after a restore from a
+ * STEP_MS=N     after a request that contains "#step", CLOCK_MONOTONIC_RAW steps by N ms, as after a restore from a
  *               checkpoint. CLOCK_REALTIME_COARSE gains a second. */
 #define _GNU_SOURCE
 #include <signal.h>
@@ -59,7 +59,7 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 ssize_t recv(int socket, void *buffer, size_t size, int flags) {
     ssize_t bytes = syscall(SYS_recvfrom, socket, buffer, size, flags, NULL, NULL);
     if (bytes > 0 && memmem(buffer, bytes, "pause", 5)) armed = 1;
-    if (bytes > 0 && memmem(buffer, bytes, "?step", 5)) steps++;
+    if (bytes > 0 && memmem(buffer, bytes, "#step", 5)) steps++;
     if (bytes > 0 && memmem(buffer, bytes, "sleep", 5))
         slept += (getenv("SLEEP_MS") ? number("SLEEP_MS") : 50) * 1000000;
     return bytes;

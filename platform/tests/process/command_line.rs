@@ -90,7 +90,6 @@ fn wrong_usage_names_the_help() {
         ),
         (&["config", "set"], "say `config get` or", "see: midge config --help"),
         (&["config", "get", "lease_ms"], "say `config get` or", "see: midge config --help"),
-        (&["config", "set", "lease=1"], "`lease=1` is not KEY=VALUE", "see: midge config --help"),
         (&["config", "set", "voters"], "`voters` is not KEY=VALUE", "see: midge config --help"),
         (&["recover"], "give --plan first", "see: midge recover --help"),
         (&["recover", "--plan", "--force"], "give --plan first", "see: midge recover --help"),
@@ -114,6 +113,9 @@ fn empty_value_is_refused() {
         (&["members", "--tag="][..], "--tag"),
         (&["members", "--state", ""], "--state"),
         (&["broadcast", "--tag", "", "x"], "--tag"),
+        (&["broadcast", "--tag", " ", "x"], "--tag"),
+        (&["broadcast", "--tag", "zone=a,", "x"], "--tag"),
+        (&["broadcast", "--tag", "zone=a", "--tag", "", "x"], "--tag"),
         (&["key", "use", "0123456789abcdef", "--without="], "--without"),
         (&["transfer", " "], "NODE"),
     ] {

@@ -25,7 +25,7 @@ const ALWAYS_NULL: &[&str] = &[
     // Needs a claim store.
     "claim_lease_ms",
     // The agent has no trouble with tags to report.
-    "/paths/~1v1~1tags/post/responses/200/content/application~1json/schema/properties/trouble",
+    "/components/responses/OwnTags/content/application~1json/schema/properties/trouble",
 ];
 
 /// The answer of an agent to a request.
@@ -328,6 +328,7 @@ fn answers_are_as_described() {
         "GET /",
         "GET /healthz",
         "GET /readyz",
+        "GET /v1/tags",
         "POST /v1/config?voters=3",
         "POST /v1/tags?set=zone=b",
         "POST /v1/log?level=info",

@@ -94,7 +94,7 @@ fn agents_meet_although_their_first_lists_were_empty() {
     }
     replace_file(&list, format!("{}\n{}\n", agents[0].addr(), agents[1].addr()));
     for agent in &agents {
-        agent.get("/v1/status?sleep").unwrap();
+        agent.get("/v1/status#sleep").unwrap();
     }
     wait_for_one_view(&[&agents[0], &agents[1]]);
 }
@@ -119,7 +119,7 @@ fn cluster_begins_with_an_empty_list_of_published_seeds() {
         let seeds = fs::read_to_string(&list).map_err(|error| error.to_string())?;
         if seeds.trim() == founder.addr() { Ok(()) } else { Err(founder.log()) }
     });
-    other.get("/v1/status?sleep").unwrap();
+    other.get("/v1/status#sleep").unwrap();
     other.wait_for_log(&["event=leader ", founder.addr(), "self=false"]);
     council.check_claims();
 }

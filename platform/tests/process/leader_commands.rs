@@ -94,6 +94,9 @@ fn changed_constants_reach_every_agent() {
         });
     }
     // `lease_ms` must not be greater than `promise_ms`, which is 1,500 by default.
+    let misspelt = council.agents[2].client(&["config", "set", "lease=1200"]);
+    assert_eq!(misspelt.status.code(), Some(2));
+    assert!(stderr(&misspelt).contains("'lease': unknown"), "{}", stderr(&misspelt));
     let output = council.agents[2].client(&["config", "set", "lease_ms=4000"]);
     assert!(stderr(&output).contains("promise_ms"), "{}", stderr(&output));
     let first = council.leader_after(0);

@@ -45,7 +45,6 @@ fn live_or_unknown_member_cannot_be_forgotten() {
         ("", 400, "say which member"),
         ("?node=a&node=b", 400, "node: given more than once"),
         (&format!("?node={}", "x".repeat(65)), 400, "node: too long"),
-        ("?node=", 400, "say which member"),
         ("?node=node-9", 404, "no such member"),
         ("?node=10.9.9.9", 404, "no such member"),
         ("?node=0000000000000000", 404, "no such member"),
@@ -97,7 +96,6 @@ fn request_sets_or_removes_one_tag() {
         ("remove=zone", "role="),
         ("remove=role", ""),
         ("remove=role", ""),
-        ("remove=", ""),
         ("set=a=1", "a=1"),
         // `voter` comes first, because a member whose table is short of room drops the last tags.
         ("set=voter=never", "voter=never,a=1"),
@@ -125,7 +123,6 @@ fn tag_is_refused_if_it_is_invalid_or_the_node_leaves() {
         ("set=a=b&remove=zone", 400, "one tag at a time"),
         ("set=a=b,c=d", 400, "tag 'a=b,c=d': a tag has no comma"),
         ("set=a", 400, "tag 'a': "),
-        ("set=", 400, "tag '': "),
         ("set==b", 400, "tag '=b': "),
         ("set=a=%0a", 400, "tag 'a="),
         ("set=a=%zz", 400, "set: not percent-encoded"),
@@ -144,8 +141,7 @@ fn tag_is_refused_if_it_is_invalid_or_the_node_leaves() {
         assert!(error["error"].as_str().unwrap().starts_with(part), "{query}: {error}");
     }
     assert_eq!(world.app.nodes[0].status().own.tags, before);
-    world.app.nodes[0].set_tags(world.now, "").unwrap();
-    assert_eq!(world.post("/v1/tags?set=").status, 400, "also on a node without tags");
+    assert_eq!(world.text("/v1/tags"), format!("tags: {before}\n"));
     world.app.nodes[0].leave(world.now);
     let answer = world.post("/v1/tags?set=a=b");
     assert_eq!((answer.status, &json(&answer)["code"]), (409, &"conflict".into()));
@@ -154,7 +150,7 @@ fn tag_is_refused_if_it_is_invalid_or_the_node_leaves() {
 #[test]
 fn unknown_log_level_is_refused() {
     let mut world = Cluster::world(1);
-    for query in ["", "?level=", "?level=loud", "?level=info&level=warn"] {
+    for query in ["", "?level=loud", "?level=info&level=warn"] {
         let answer = world.post(&format!("/v1/log{query}"));
         assert_eq!(
             (answer.status, &json(&answer)["code"]),

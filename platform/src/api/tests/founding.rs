@@ -106,7 +106,7 @@ fn claim_lease_is_shown_and_cannot_be_set() {
     assert_eq!(founded(1, 0).request_json("GET /v1/config").1["claim_lease_ms"], Value::Null);
     let mut world = with_claim();
     let (status, answer) = world.request_json("POST /v1/config?voters=1&claim_lease_ms=5000");
-    assert!(status == 400 && answer.to_string().contains("--claim-lease"), "{answer}");
+    assert!(status == 400 && answer.to_string().contains("claim_lease_ms"), "{answer}");
     let config = world.request_json("GET /v1/config").1;
     assert_eq!((&config["claim_lease_ms"], &config["voters"]), (&60_000.into(), &0.into()));
 }

@@ -14,7 +14,7 @@ impl World<Cluster> {
 #[test]
 fn guest_can_only_read() {
     let mut world = Cluster::world(1);
-    for path in ["members", "status", "stats"] {
+    for path in ["members", "status", "stats", "tags"] {
         let request = format!("GET /v1/{path} HTTP/1.1\r\nHost: 127.0.0.1:6435");
         assert_eq!(world.guest(HTTP, &request).status, 200, "{path}");
     }
@@ -27,7 +27,9 @@ fn guest_can_only_read() {
         let answer = world.guest(HTTP, &request);
         assert_eq!((answer.status, &json(&answer)["code"]), (403, &"forbidden".into()), "{path}");
         let request = format!("GET /v1/{path} HTTP/1.1\r\nHost: 127.0.0.1:6435");
-        assert_eq!(world.guest(HTTP, &request).status, 403, "{path}: refused with GET, too");
+        // `GET /v1/tags` exists, and takes no arguments.
+        let status = if path.starts_with("tags") { 400 } else { 403 };
+        assert_eq!(world.guest(HTTP, &request).status, status, "{path}: refused with GET, too");
         let request = format!(
             "POST /v1/{path} HTTP/1.1\r\nHost: 127.0.0.1:6435\r\nContent-Length: 1\r\n\r\nx"
         );

@@ -28,8 +28,6 @@ fn wrong_address_to_join_is_refused() {
     let mut world = Cluster::world(1);
     for (query, part) in [
         ("", "addr is missing"),
-        ("?address=10.0.0.1", "addr is missing"),
-        ("?addr=", "addr ''"),
         ("?addr=ho..st", "addr 'ho..st'"),
         ("?addr=host:0", "not the address and port of one host"),
         ("?addr=b%C3%BCcher", "xn--"),

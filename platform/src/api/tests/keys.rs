@@ -30,6 +30,10 @@ fn member_that_fails_after_its_answer_is_listed_once() {
     cluster.nodes[1].start_messages(&mut cluster.messages[1].core);
     cluster.messages[1].core.accept(Kind::Driver, true);
     let mut world = world(cluster);
+    for without in [",", "node-1,", "node-1,,node-2"] {
+        let answer = world.post(&format!("/v1/keys?use=0123456789abcdef&without={without}"));
+        assert!(answer.status == 400 && answer.text().contains("without="), "{}", answer.text());
+    }
     let mut client = world.send_request("GET /v1/keys");
     assert!(world.answer_within(&mut client, 200).is_none());
     world.app.nodes.pop();

@@ -66,7 +66,7 @@ fn node_that_does_not_lead_knows_the_leader_from_gossip_and_can_ask_it() {
     let hint = json!({"leader": "10.0.0.2:6434", "name": "node-1", "tags": {}, "term": 2, "token": 2,
         "valid": "unknown", "valid_until": null, "disruptions": 0, "self": false, "trouble": null});
     assert_eq!(answer, hint);
-    for (query, most_ms) in [("confirm=1", 100), ("confirm&for=500", 500)] {
+    for (query, most_ms) in [("confirm=1", 100), ("confirm=1&for=500", 500)] {
         let before = os::unix_ms();
         let (_, answer) = world.request_json(&format!("GET /v1/leader?{query}"));
         assert_eq!((&answer["valid"], &answer["leader"]), (&"yes".into(), &"10.0.0.2:6434".into()));
@@ -171,8 +171,7 @@ fn distant_leader_is_asked_a_second_time() {
 fn leader_endpoint_refuses_a_wrong_argument() {
     let mut world = founded(1, 0);
     for (query, part) in [
-        ("leader?for=", "for is a number of milliseconds"),
-        ("leader?for=-1", "for is"),
+        ("leader?for=-1", "for is a number of milliseconds"),
         ("leader?for=1s", "for is"),
         ("leader?for=600001", "for is"),
         ("leader?for=99999999999999999999999", "for is"),

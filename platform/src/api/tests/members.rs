@@ -86,7 +86,7 @@ fn quiet_list_has_addresses_of_live_members_or_of_members_in_the_given_state() {
     world.app.nodes[2].leave(world.now);
     world.app.run(Duration::from_secs(10));
     world.now = world.app.now;
-    for path in ["/v1/members?quiet=1", "/v1/members?quiet", "/v1/members?state=alive&quiet=1"] {
+    for path in ["/v1/members?quiet=1", "/v1/members?state=alive&quiet=1"] {
         let mut addresses: Vec<String> = world.text(path).lines().map(String::from).collect();
         addresses.sort();
         assert_eq!(addresses, ["10.0.0.1:6434", "10.0.0.2:6434"]);
@@ -113,7 +113,7 @@ fn wrong_arguments_for_the_member_list_are_refused() {
         assert_eq!(answer.status, 400);
         assert_eq!(json(&answer)["error"], error);
     }
-    for query in ["state=dead", "state=", "state=alive,", "state=%zz"] {
+    for query in ["state=dead", "state=alive,", "state=%zz"] {
         let answer = world.ask(&get(&format!("/v1/members?{query}"))).take_only_answer();
         assert_eq!((answer.status, &json(&answer)["code"]), (400, &"bad_request".into()));
     }

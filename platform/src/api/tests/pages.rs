@@ -249,7 +249,7 @@ fn full_table_can_be_filtered() {
         ("tag=zone=z33", 0),
         ("tag=zone=z", 0),
         ("tag=one=z3", 0),
-        ("tag=", FULL),
+        ("", FULL),
     ] {
         let answer = world.ask(&get(&format!("/v1/members?{query}"))).take_only_answer();
         let listing = json(&answer);

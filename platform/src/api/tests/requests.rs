@@ -26,6 +26,53 @@ fn unknown_path_or_wrong_method_is_refused() {
     assert!(!world.app.nodes[0].status().leaving);
 }
 
+/// Checks that the request is refused as malformed, with an error that has this text.
+fn check_refusal(world: &mut World<Cluster>, request: &str, text: &str) {
+    let bytes = format!("{request} HTTP/1.1\r\nHost: x\r\n\r\n");
+    let answer = world.ask(bytes.as_bytes()).take_only_answer();
+    assert_eq!(answer.status, 400, "{request}: {}", answer.text());
+    let error = json(&answer);
+    assert!(error["error"].as_str().unwrap().contains(text), "{request}: {error}");
+}
+
+#[test]
+fn every_endpoint_refuses_an_unknown_or_empty_argument_and_names_it() {
+    let mut world = Cluster::world(1);
+    for [method, path, arguments, _] in described_endpoints() {
+        let start = format!("{method} {}?", path.replace("{name}", "a").replace("{id}", "1"));
+        let mut check = |query: &str, name: &str, why: &str| {
+            check_refusal(&mut world, &format!("{start}{query}"), &format!("'{name}': {why}"));
+        };
+        // The last names have characters that are special in JSON and in templates.
+        for name in ["tags", "", "%74ag", "\"\\<b>", "$a!a|"] {
+            check(&format!("{name}=1"), name, "unknown");
+        }
+        for name in arguments.split_whitespace() {
+            check(name, name, "empty");
+            check(&format!("{name}="), name, "empty");
+            check(&format!("{name}=1&&other"), "other", "unknown");
+            check(&format!("{name}s=1"), &format!("{name}s"), "unknown");
+        }
+    }
+    assert!(!world.app.nodes[0].status().leaving);
+    assert_eq!(world.text("/healthz?&"), "ok\n");
+}
+
+#[test]
+fn malformed_value_does_not_count_as_a_default() {
+    let mut world = Cluster::world(1);
+    for (request, text) in [
+        ("GET /readyz?leader=x", "leader is"),
+        ("GET /readyz?leads=true", "leads is"),
+        ("GET /readyz?leads=0&leads=0", "leads is"),
+        ("GET /v1/members?tag=a=b,", "tag is"),
+        ("GET /v1/members?tag=,", "tag is"),
+        ("GET /v1/members?tag=+", "tag is"),
+    ] {
+        check_refusal(&mut world, request, text);
+    }
+}
+
 #[test]
 fn error_is_text_if_the_client_accepts_only_text() {
     let mut world = Cluster::world(1);

@@ -174,9 +174,8 @@ fn every_node_can_show_and_change_the_constants() {
         assert_eq!(world.request_json("GET /v1/config"), (200, constants.clone()));
         for (query, status, part) in [
             ("", 400, "say what to change"),
-            ("lese_ms=1", 400, "say what to change"),
-            ("lease_ms=", 400, "give each constant once, as a number"),
-            ("lease_ms=2s", 400, "give each constant"),
+            ("lese_ms=1", 400, "argument 'lese_ms': unknown"),
+            ("lease_ms=2s", 400, "give each constant once, as a number"),
             ("lease_ms=1&lease_ms=1", 400, "give each constant"),
             ("lease_ms=99999999999", 400, "out of range"),
             ("lease_ms=100", 400, "out of range"),

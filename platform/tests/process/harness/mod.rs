@@ -390,10 +390,11 @@ pub(crate) fn request(api: &Path, method: &str, path: &str) -> Result<(u16, Stri
         let mut stream = UnixStream::connect(api)?;
         stream.set_read_timeout(Some(DEADLINE))?;
         // An HTTP/1.0 answer has no chunks, so all text after its head is the body.
-        // The request is sent in one piece. In some tests, a word in `path` makes the agent's clock jump ahead (see
-        // `clocks.c`). If the rest of the request arrived after the jump, the agent would close the connection, because
-        // the request would seem to have taken too long.
-        let request = format!("{method} {path} HTTP/1.0\r\nAccept: application/json\r\n\r\n");
+        // A word after `#` in `path` is sent as a header, and makes the agent's clock jump ahead (see `clocks.c`). The
+        // request is sent in one piece: if the rest arrived after the jump, it would seem to have taken too long.
+        let (path, word) = path.split_at(path.find('#').unwrap_or(path.len()));
+        let headers = format!("Accept: application/json\r\nClocks: {word}\r\n");
+        let request = format!("{method} {path} HTTP/1.0\r\n{headers}\r\n");
         stream.write_all(request.as_bytes())?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer)?;
