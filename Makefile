@@ -249,11 +249,11 @@ clockless: tiny ## the smallest binary without the ClockBound reader, for make s
 	RUSTFLAGS="$(TINY_FLAGS)" .ci/cargo unstable rustc --profile tiny $(BUILD_STD) --target $(MUSL) \
 		--manifest-path $(CLOCKLESS)/Cargo.toml --target-dir $(TARGET_DIR) --package midge-agent --bin clockless
 
-bench-peers: tiny ## compare with serf and foca, and update docs/peers.md and the README (root; QUICK=1)
+bench-peers: tiny ## compare with serf and foca, and update docs/peers.md and the README (root; QUICK=1, SEALED=1)
 	@.ci/setup base chaos peers
 	cargo build --profile sim --package netlab --bin peers
 	MIDGE_BIN=$(TINY) FOCA_BIN=$(PEERS)/bin/foca_insecure_udp_agent SERF_BIN=$(PEERS)/usr/bin/serf \
-		$(TARGET_DIR)/sim/peers $(if $(QUICK),--quick)
+		$(TARGET_DIR)/sim/peers $(if $(QUICK),--quick) $(if $(SEALED),--sealed)
 
 bench-etcd: tiny ## compare with etcd, and update docs/peers.md (root; QUICK=1)
 	@.ci/setup base chaos etcd

@@ -7,6 +7,8 @@ set -eu
 
 midge=${1:-midge}
 back_after_s=15
+MIDGE_KEY=$("$midge" keygen)
+export MIDGE_KEY
 dir=$(mktemp -d "${TMPDIR:-/tmp}/midge-nodes.XXXXXX")
 
 clean_up() {
@@ -23,18 +25,17 @@ trap 'exit 143' TERM HUP
 
 is_up() { kill -0 "$(cat "$dir/$1.pid")" 2>/dev/null; }
 
-address() { cat "$dir/$1.addr"; }
+# The addresses contain the process id, so that no other run uses them.
+address() { echo "127.$(($$ / 256 % 256)).$(($$ % 256)).$1:16434"; }
 
-# At its first start, a node gets a free port from the kernel. Later it uses the same one.
 start() {
     node=$1
-    shift
     rm -f "$dir/$node.died"
-    "$midge" agent --name "node-$node" --bind "$(address "$node" 2>/dev/null || echo 127.0.0.1:0)" \
-        --api "$dir/$node.sock" --state-dir "$dir/$node.state" "$@" >"$dir/$node.log" 2>&1 &
+    "$midge" agent --name "node-$node" --bind "$(address "$node")" --api "$dir/$node.sock" --state-dir "$dir/$node.state" \
+        --bootstrap-members "$(address 1),$(address 2),$(address 3)" >"$dir/$node.log" 2>&1 &
     echo $! >"$dir/$node.pid"
     tries=200
-    until "$midge" status --json --api "$dir/$node.sock" >"$dir/status" 2>/dev/null; do
+    until "$midge" status --api "$dir/$node.sock" >/dev/null 2>&1; do
         tries=$((tries - 1))
         if [ $tries -eq 0 ] || ! is_up "$node"; then
             echo "node-$node did not start:" >&2
@@ -43,7 +44,6 @@ start() {
         fi
         sleep 0.05
     done
-    sed 's/.*"addr": *"\([^"]*\)".*/\1/' "$dir/status" >"$dir/$node.addr"
 }
 
 # Prints one line about a node, and starts it again when it is time.
@@ -57,8 +57,7 @@ tend() {
     if [ $left_s -gt 0 ]; then
         echo "node-$1  $(address "$1")  down, back in $left_s s"
     else
-        # Joins through both other nodes, because one of them may be down, too.
-        start "$1" --join "$(address $(($1 % 3 + 1))),$(address $((($1 + 1) % 3 + 1)))"
+        start "$1"
         echo "node-$1  $(address "$1")  started again"
     fi
 }
@@ -82,9 +81,7 @@ table() {
     echo "All nodes are down."
 }
 
-start 1 --bootstrap
-start 2 --join "$(address 1)"
-start 3 --join "$(address 1)"
+for node in 1 2 3; do start "$node"; done
 while :; do
     table >"$dir/table" 2>&1
     [ ! -t 1 ] || printf '\033[H\033[2J'

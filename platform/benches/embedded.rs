@@ -21,7 +21,7 @@ fn first_event() {
     let mut times = Vec::new();
     for _ in 0..TURNS {
         let start = Instant::now();
-        let builder = Agent::builder("first").cluster("bench").bind("127.0.0.1:0");
+        let builder = Agent::builder("first").cluster("bench").key([7; 32]).bind("127.0.0.1:0");
         let agent = builder.start().expect("the agent starts");
         agent.events().next().expect("the agent runs");
         times.push(start.elapsed().as_secs_f64() * 1_000.0);

@@ -1,8 +1,9 @@
 //! A service that knows the other nodes, runs one job on the leader only, and sends the leader each line of its input.
 //!
-//! Start it three times, each in a terminal of its own:
+//! Make a key, and start it three times, each in a terminal of its own:
 //!
 //! ```text
+//! (umask 077; midge keygen >midge.key)
 //! cargo run --package midge-agent --example embedded -- 7001
 //! cargo run --package midge-agent --example embedded -- 7002
 //! cargo run --package midge-agent --example embedded -- 7003
@@ -34,6 +35,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let state_dir = env::temp_dir().join(format!("midge-example-{port}"));
     let agent = Agent::builder(format!("service-{port}"))
         .cluster("example")
+        .key_file("midge.key")
         .bind(format!("127.0.0.1:{port}"))
         .bootstrap_members(MEMBERS)
         .state_dir(state_dir.to_str().ok_or("the path of the state directory is not UTF-8")?)

@@ -2,7 +2,7 @@
 //! The agent runs in a thread of its own, and needs no async runtime.
 //!
 //! ```text
-//! cargo run --package midge-agent --example embedded_tokio
+//! MIDGE_KEY=$(midge keygen) cargo run --package midge-agent --example embedded_tokio
 //! ```
 
 use std::env;
@@ -26,9 +26,10 @@ async fn serve() -> Result<(), Box<dyn Error>> {
     let state_dir = env::temp_dir().join("midge-example-tokio");
     let agent = Agent::builder("service")
         .cluster("example-tokio")
+        .key(env::var("MIDGE_KEY").map_err(|_| "set MIDGE_KEY; midge keygen makes a key")?)
         .bind("127.0.0.1:7010")
         .state_dir(state_dir.to_str().ok_or("the path of the state directory is not UTF-8")?)
-        .bootstrap()
+        .bootstrap_members(["127.0.0.1:7010"])
         .await?;
     let printer = tokio::spawn(print_events(agent.events()));
     let lock = agent.lock("report").await?;

@@ -1,8 +1,8 @@
 //! A program that joins a cluster, and prints the address of each new leader. The other members can be agents, programs
 //! like this one, or firmware.
 //!
-//! Here, the program runs at the address 10.0.0.7, and joins through the member 10.0.0.1. The second command lists the
-//! members:
+//! Here, the program runs at the address 10.0.0.7, and joins through the member 10.0.0.1. The file `midge.key` has the
+//! key of the cluster. The second command lists the members:
 //!
 //! ```text
 //! cargo run --package midge-agent --example member -- 10.0.0.7 10.0.0.1
@@ -18,6 +18,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     let mut addresses = env::args().skip(1);
     let own = addresses.next().ok_or("usage: member ADDRESS SEED...")?;
     let agent = Agent::builder("program")
+        .key_file("midge.key")
         .bind(&own)
         .join(addresses)
         .state_dir(format!("{own}.state"))

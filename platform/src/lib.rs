@@ -8,12 +8,13 @@
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = std::env::temp_dir().join(format!("midge-example-{}", std::process::id()));
 //! # let directory = directory.to_str().expect("UTF-8");
+//! # let key = [7; 32];
 //! let agent = Agent::builder("web-1")
 //!     .cluster("shop")
-//!     .join(["127.0.0.1:7000"]) // members to join through; all nodes can have the same list
+//!     .key(key) // from `midge keygen`, the same on all nodes; or `key_file`
 //!     .bind("127.0.0.1:7000") // without it, all addresses of the machine, port 6434
 //!     .state_dir(directory) // such as /var/lib/shop
-//!     .bootstrap() // only on one node, which founds the cluster
+//!     .bootstrap_members(["127.0.0.1:7000"]) // 1, 3, 5 or 7 founders, the same list on each
 //!     .start()?;
 //! for event in agent.events() {
 //!     if let Event::Leader(Some(leader)) = event {
@@ -50,9 +51,9 @@
 //!
 //! use midge_agent::{Agent, Event};
 //!
-//! async fn serve(state_dir: &str) -> Result<(), Box<dyn std::error::Error>> {
-//!     let builder = Agent::builder("web-1").cluster("shop").bind("127.0.0.1:7004");
-//!     let agent = builder.state_dir(state_dir).bootstrap().await?;
+//! async fn serve(key: &[u8], state_dir: &str) -> Result<(), Box<dyn std::error::Error>> {
+//!     let builder = Agent::builder("web-1").cluster("shop").key(key).bind("127.0.0.1:7004");
+//!     let agent = builder.state_dir(state_dir).bootstrap_members(["127.0.0.1:7004"]).await?;
 //!     let mut events = agent.events().stream();
 //!     while !matches!(events.next().await, Some(Event::Leader(Some(_))) | None) {}
 //!
@@ -69,10 +70,10 @@
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = std::env::temp_dir().join(format!("midge-async-{}", std::process::id()));
-//! # let state_dir = directory.to_str().expect("UTF-8");
-//! tokio::runtime::Builder::new_current_thread().build()?.block_on(serve(state_dir))?;
+//! # let (key, state_dir) = (&[7; 32], directory.to_str().expect("UTF-8"));
+//! tokio::runtime::Builder::new_current_thread().build()?.block_on(serve(key, state_dir))?;
 //! # // The node leads again when the program restarts.
-//! # tokio::runtime::Builder::new_current_thread().build()?.block_on(serve(state_dir))?;
+//! # tokio::runtime::Builder::new_current_thread().build()?.block_on(serve(key, state_dir))?;
 //! # std::fs::remove_dir_all(directory)?;
 //! # Ok(())
 //! # }
@@ -139,6 +140,7 @@ mod os;
 #[cfg(test)]
 mod own_descriptors;
 pub mod poll;
+mod redact;
 pub mod seeds;
 pub mod socket;
 pub mod tags;

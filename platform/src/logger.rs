@@ -15,6 +15,7 @@ use nix::libc::S_IFREG;
 
 use crate::files::{FileId, read_metadata};
 use crate::os;
+use crate::redact::hide_keys;
 use crate::text::{cut, parse_number, printable, same_word};
 
 /// The greatest length of a line in bytes, including its line feed. Longer lines are truncated.
@@ -32,6 +33,9 @@ static DROPPED: AtomicU32 = AtomicU32::new(0);
 
 /// Whether the text on stderr ends in the middle of a line.
 static CUT: AtomicBool = AtomicBool::new(false);
+
+/// Whether [`init`] was called. If not, the log goes to the logger of a program that embeds the agent.
+static IS_OWN: AtomicBool = AtomicBool::new(false);
 
 static TIMESTAMPS: AtomicBool = AtomicBool::new(false);
 
@@ -76,7 +80,7 @@ pub(crate) fn init(level: LevelFilter) {
     never_wait();
     TIMESTAMPS.store(!PRIORITIES.load(Ordering::Relaxed), Ordering::Relaxed);
     // This fails only if there is a logger already.
-    let _ = log::set_logger(&Stderr);
+    IS_OWN.store(log::set_logger(&Stderr).is_ok(), Ordering::Relaxed);
     log::set_max_level(level);
 }
 
@@ -109,6 +113,21 @@ pub(crate) fn say(level: Level, text: fmt::Arguments<'_>) {
 
 /// Writes a line even if its level is off: for output that an operator asked for.
 pub(crate) fn log_always(level: Level, text: fmt::Arguments<'_>) {
+    if IS_OWN.load(Ordering::Relaxed) { pass_on(level, text) } else { pass_to_program(level, text) }
+}
+
+/// The logger of a program does not hide keys, so it gets a finished line. This function is not inlined, so that
+/// `midge` needs no room for this line on its stack.
+#[inline(never)]
+fn pass_to_program(level: Level, text: fmt::Arguments<'_>) {
+    let mut line = Line::new(None);
+    let _ = line.write_fmt(text);
+    line.hide_keys();
+    let text = str::from_utf8(&line.bytes[line.start..line.len]).unwrap_or_default();
+    pass_on(level, format_args!("{text}"));
+}
+
+fn pass_on(level: Level, text: fmt::Arguments<'_>) {
     log::logger().log(&Record::builder().args(text).level(level).target("midge").build());
 }
 
@@ -192,6 +211,10 @@ impl Line {
         let _ = self.write_str(" ");
     }
 
+    fn hide_keys(&mut self) {
+        self.len = self.start + hide_keys(&mut self.bytes[self.start..self.len]);
+    }
+
     fn end(&mut self) {
         self.bytes[self.len] = b'\n';
         self.len += 1;
@@ -199,6 +222,7 @@ impl Line {
 
     /// Writes all in one piece, so that lines of several processes do not mix.
     fn print(mut self) {
+        self.hide_keys();
         self.end();
         let taken = stderr::write(&self.bytes[..self.len]);
         // The bytes before `start` report the dropped lines. Once all these bytes are written, the count begins again

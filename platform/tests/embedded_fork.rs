@@ -11,7 +11,7 @@ fn forked_child_has_no_agent() {
     let path = env::temp_dir().join(format!("midge-fork-{}", process::id()));
     let state_dir = path.to_str().expect("UTF-8");
     let builder = Agent::builder("first").bind("127.0.0.1:0").state_dir(state_dir).bootstrap();
-    let agent = builder.start().expect("it starts");
+    let agent = builder.key([7; 32]).start().expect("it starts");
     agent.events().find(|event| matches!(event, Event::Leader(Some(_)))).expect("a leader");
     let lease = agent.lead().expect("it leads");
     let mut events = agent.events();

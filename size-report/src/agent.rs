@@ -139,7 +139,8 @@ impl Agent {
     /// Starts a command. Its API socket is the file `name` in the folder.
     fn run(mut command: Command, folder: &Folder, name: &str) -> Result<Self> {
         let (api, log) = (folder.0.join(name), folder.0.join(format!("{name}.log")));
-        command.env_clear().stdin(Stdio::null()).stdout(Stdio::null());
+        // With a key, only root could read the memory of the process in `/proc`.
+        command.arg("--seal=off").env_clear().stdin(Stdio::null()).stdout(Stdio::null());
         command.stderr(File::create(&log).map_err(|e| e.to_string())?);
         let program = command.get_program().display().to_string();
         let process = command.spawn().map_err(|e| format!("{program}: {e}"))?;

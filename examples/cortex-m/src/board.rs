@@ -1,6 +1,7 @@
-//! Clock, sleep, randomness and console of the board: an ARM MPS2 with the FPGA image AN386, emulated by QEMU.
+//! Clock, sleep, randomness, key and console of the board: an ARM MPS2 with the FPGA image AN386, emulated by QEMU.
 
 use core::arch::asm;
+use core::ffi::CStr;
 use core::fmt;
 use core::panic::PanicInfo;
 
@@ -119,17 +120,24 @@ fn ask_host(service: u32, argument: u32) -> u32 {
 /// They have to be secret: whoever can guess them can forge datagrams of this node. So a real device needs a random
 /// number generator, or a secret of its own that it mixes with a counter of its boots.
 pub(crate) fn random<const N: usize>() -> [u8; N] {
+    read_from_host(c"/dev/urandom").expect("the emulator runs with semihosting")
+}
+
+/// The key of the cluster. A real device gets it when it is set up, and keeps it in flash that cannot be read out.
+pub(crate) fn key() -> [u8; 32] {
+    read_from_host(c"board.key").expect("the host has the file: base64 -d midge.key >board.key")
+}
+
+fn read_from_host<const N: usize>(path: &CStr) -> Option<[u8; N]> {
     const OPEN: u32 = 1;
     const READ: u32 = 6;
-    let path = c"/dev/urandom";
     // The mode 1 opens the file to read bytes.
     let file = [path.as_ptr() as u32, 1, path.count_bytes() as u32];
     let handle = ask_host(OPEN, file.as_ptr() as u32);
     let mut bytes = [0; N];
     let read = [handle, bytes.as_mut_ptr() as u32, N as u32];
     let missing = ask_host(READ, read.as_ptr() as u32);
-    assert!(missing == 0, "no random bytes: start the emulator with semihosting");
-    bytes
+    (missing == 0).then_some(bytes)
 }
 
 /// Ends the emulator.

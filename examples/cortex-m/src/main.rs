@@ -14,6 +14,7 @@ use core::fmt::Write;
 
 use cortex_m_rt::entry;
 use midge::limits::MTU_BYTES;
+use midge::seal::{Key, Keyring, Sealing, XChaCha20Poly1305};
 use midge::{Address, Config, Duration, Event, Node};
 use static_cell::ConstStaticCell;
 
@@ -48,6 +49,8 @@ fn main() -> ! {
     // `config.epoch` stays 0, because the board does not know the time of its start. A board that counts its starts can
     // set the epoch to this count. Other nodes then notice a restart sooner.
     let seed = u64::from_le_bytes(board::random());
+    let keyring = Keyring::new(&XChaCha20Poly1305, Key::new(board::key()));
+    node.set_keys(keyring, Sealing::Require, board::random());
     node.init(&config, board::random(), seed, clock.now()).expect("the settings are valid");
     for agent in AGENTS {
         node.join(clock.now(), Address::v4(agent, PORT)).expect("there is room for two seeds");

@@ -515,9 +515,7 @@ impl<E: Embedder> Driver<'_, E> {
             self.api.wake();
         }
         let directory = self.joining.state_dir().map(|(_, directory, _)| directory);
-        if let Some(functions) = self.settings.keys.functions
-            && (functions.run)(&mut self.keys, now, &self.poll, directory, self.node, self.messages)
-        {
+        if self.keys.run(now, &self.poll, directory, self.node, self.messages) {
             self.send(now);
             self.api.wake();
         }

@@ -32,7 +32,6 @@ mod interfaces;
 mod join_command;
 mod join_file;
 mod joining;
-mod key_functions;
 mod lease_log;
 mod log_lines;
 mod memory;
@@ -78,7 +77,6 @@ pub(crate) use driver::Driver;
 pub(crate) use embedder::{Embedder, Nobody};
 use founding::Founding;
 use joining::{Joining, Space};
-pub(crate) use key_functions::{KEY_FUNCTIONS, KeyFunctions};
 use lease_log::LeaseLog;
 pub(crate) use memory::Memory;
 pub(crate) use mini::run as run_mini;
@@ -140,14 +138,12 @@ pub(crate) fn prepare<'s, E: Embedder>(
     let choice = joining.choose_address().map_err(StartError::Address)?;
     let identity = voting.begin(choice.address)?;
     identity.other_voters().for_each(|voter| joining.seeds.add_voter(voter));
-    if let Some(source) = settings.keys.source() {
-        // Without this call, a core dump would contain the key. A program that embeds the agent may want core dumps, so
-        // the agent does not prevent them there.
-        if embedder.is_none() {
-            os::hide_memory();
-        }
-        source.load(node).map_err(|error| StartError::Keys(source.path, error))?;
+    // Without this call, a core dump would contain the key. A program that embeds the agent may want core dumps, so the
+    // agent does not prevent them there.
+    if settings.keys.is_on() && embedder.is_none() {
+        os::hide_memory();
     }
+    settings.keys.load(node).map_err(|error| StartError::Keys(settings.keys.path(), error))?;
     start_node_with_locks(
         settings,
         (node, locks),
@@ -156,8 +152,8 @@ pub(crate) fn prepare<'s, E: Embedder>(
         &identity,
     )?;
     let directory = joining.state_dir().map(|(_, directory, _)| directory);
-    let mut keys = KeyOrders::new(settings.keys.source(), start_helper, DISK);
-    keys.start(directory, node, messages);
+    let mut keys = KeyOrders::new(settings.keys.is_on(), start_helper, DISK);
+    keys.start(settings.keys.file, directory, node, messages);
     let (listeners, api) = listen(&settings.api)?;
     let founds = settings.council.bootstrap != Bootstrap::No;
     log_lines::log_start(node, bound, api, joining.seeds, founds);

@@ -4,18 +4,16 @@ use heapless::{String, Vec};
 use log::LevelFilter;
 use midge::council::Constants;
 use midge::limits::{NAME_BYTES, TAGS_BYTES, VOTERS};
-use midge::seal::Sealing;
 use midge::{Address, Duration};
 
 use super::api_server::Serve;
-use super::key_functions::KeyFunctions;
 use super::networks::Networks;
 use crate::address::Target;
 use crate::child::CommandLine;
 use crate::clock::SEGMENT_PATHS;
 use crate::dns::config::SERVERS;
 use crate::http::Access;
-use crate::keys::KeySource;
+use crate::keys::KeySettings;
 use crate::os::Strings;
 use crate::socket::SocketPaths;
 use crate::tags::changed_tags;
@@ -88,24 +86,6 @@ pub(crate) struct ApiSettings {
     pub(crate) metrics: Option<Address>,
 }
 
-/// How datagrams are sealed: `--key-file` and `--seal`.
-pub(crate) struct KeySettings {
-    pub(crate) file: Option<&'static str>,
-    pub(crate) sealing: Option<Sealing>,
-    /// [`KEY_FUNCTIONS`](super::KEY_FUNCTIONS) if there is a key file. `midge-mini` leaves this `None`, because it
-    /// calls `read_keys` directly, and never calls [`source`](Self::source).
-    pub(crate) functions: Option<&'static KeyFunctions>,
-}
-
-impl KeySettings {
-    /// `None`: datagrams are not sealed.
-    pub(crate) fn source(&self) -> Option<KeySource> {
-        let (path, sealing) = (self.file?, self.sealing?);
-        let functions = self.functions.expect("an agent with a key file has the key functions");
-        Some(KeySource { path, sealing, read: functions.read })
-    }
-}
-
 /// Who founds a council.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bootstrap {
@@ -158,7 +138,7 @@ impl Settings {
                 http: None,
                 metrics: None,
             },
-            keys: KeySettings { file: None, sealing: None, functions: None },
+            keys: KeySettings::DEFAULT,
             state_dir: None,
             join_file: None,
             leaves_on_sigterm: None,

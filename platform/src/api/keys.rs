@@ -38,8 +38,7 @@ const TITLES: [(usize, &str); 5] = [
     (OTHERS, "OTHER KEYS"),
 ];
 
-const NO_KEY: Refusal =
-    (StatusCode::Conflict, "this agent has no key: start it with --key-file and --seal");
+const NO_KEY: Refusal = (StatusCode::Conflict, "this agent has no key: start it with --key-file");
 
 const WRONG: Refusal = (
     StatusCode::BadRequest,
@@ -345,7 +344,7 @@ fn explain(end: End) -> Refusal {
         End::Unknown => (
             StatusCode::NotFound,
             "no member has this key; see midge key list. To add a new key, write it to the key file of each node, and \
-             send SIGHUP to the agents",
+             wait 10 s",
         ),
         End::Removed => (
             StatusCode::Conflict,
@@ -411,9 +410,7 @@ impl<const N: usize> fmt::Display for Advice<'_, '_, N> {
         let objections = self.objections;
         let has = |wanted| objections.first.iter().any(|(_, why)| *why == wanted);
         if has(Objection::Lacks) {
-            f.write_str(
-                "Add the key to each key file that lacks it, and send SIGHUP to the agent there. ",
-            )?;
+            f.write_str("Add the key to each key file that lacks it, and wait 10 s. ")?;
         }
         if has(Objection::Seals) || has(Objection::NoCommonKey) {
             f.write_str("First run midge key use with another key. ")?;

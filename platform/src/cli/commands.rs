@@ -532,7 +532,7 @@ pub(super) static COMMANDS: [Command; 26] = [
         operands: Operands::ZeroOrMore,
         notes: text!(
             "KEY is the fingerprint of a key, as midge key list prints it. To change the key of the cluster: run \
-             midge keygen once, and add the new key to the key file of each node; send SIGHUP to the agents; run midge \
+             midge keygen once, and add the new key to the key file of each node; wait until all list it; run midge \
              key use with the new key; then run midge key remove with the old one.\n\n\
              If a live member refuses or does not answer, nothing changes, unless --without names this member. Members \
              that are away change their keys when they are back.\n\n\

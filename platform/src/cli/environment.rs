@@ -1,6 +1,7 @@
 //! Options from the environment: `MIDGE_<OPTION>`.
 
 use super::options::{Group, has_variable};
+use crate::keys::KEY_VARIABLE;
 use crate::os::Strings;
 
 /// Removes a pair of quotes around a value. Container runtimes do not remove the quotes in an environment file.
@@ -74,7 +75,11 @@ pub(crate) fn find_unknown_variables(
             || has(b"_PORT_")
             || name.ends_with("_PORT") && looks_like_url
             || name == "TOKEN";
-        if !is_set_by_program && !commands.clone().any(|groups| has_variable(groups, name)) {
+        let is_key = KEY_VARIABLE.strip_prefix(PREFIX) == Some(name);
+        if !is_set_by_program
+            && !is_key
+            && !commands.clone().any(|groups| has_variable(groups, name))
+        {
             take(name);
         }
     }

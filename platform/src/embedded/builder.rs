@@ -1,5 +1,6 @@
 //! The options of an agent that runs inside a program. `midge agent` has the same options, with the same checks.
 
+use std::fmt;
 use std::future::IntoFuture;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,8 +11,9 @@ use super::claim_store::{ClaimCall, ClaimResult, Function};
 use super::error::StartError;
 use super::member::tag_text;
 use super::starting::Starting;
-use crate::agent::{Bootstrap, KEY_FUNCTIONS, KeyFunctions, Serve, Settings, serve_clients};
+use crate::agent::{Bootstrap, Serve, Settings, serve_clients};
 use crate::cli::{ON, OPTIONS, Value, check_agent, check_api, check_cluster};
+use crate::keys::{KeyWords, file};
 use crate::os::Strings;
 use crate::seeds::Seeds;
 
@@ -19,7 +21,7 @@ use crate::seeds::Seeds;
 /// explains the options. An agent inside a program differs from `midge agent` in these points:
 ///
 /// - Without [`api`](Self::api), there is no socket for `midge status` and other commands.
-/// - Nothing is read from the environment.
+/// - Nothing is read from the environment. [`key`](Self::key) takes the place of `MIDGE_KEY`.
 /// - No option runs a command. The program gets events instead, and gives its claim store as a
 ///   [function](Self::claim_store).
 /// - The log goes to the logger of the program, through the crate `log`. The agent waits while the logger writes.
@@ -33,9 +35,22 @@ pub(super) struct Given {
     options: Vec<(&'static str, String)>,
     /// See [`ApiSettings::serve`](crate::agent::ApiSettings::serve).
     serve: Option<Serve>,
-    key_functions: Option<&'static KeyFunctions>,
+    key: Option<KeyText>,
     pub(super) claim_store: Option<Function>,
 }
+
+/// Keys, written as in a key file.
+#[derive(Clone)]
+struct KeyText(Vec<u8>);
+
+impl fmt::Debug for KeyText {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("..")
+    }
+}
+
+const KEY_WORDS: KeyWords =
+    KeyWords { key: "Builder::key", start: "builder.key_file(\"midge.key\").start()" };
 
 impl Builder {
     pub(super) fn new(name: String) -> Self {
@@ -193,14 +208,23 @@ impl Builder {
         self.with_all("allow-cidr", networks)
     }
 
-    /// The file with the keys of the cluster, which `midge keygen` makes. Needs [`seal`](Self::seal).
-    pub fn key_file(mut self, path: impl Into<String>) -> Self {
-        self.0.key_functions = Some(&KEY_FUNCTIONS);
+    /// The file with the keys of the cluster, which `midge keygen` makes. It is read again when it changes. An agent
+    /// does not start without this file, a [`key`](Self::key), or [`seal("off")`](Self::seal).
+    pub fn key_file(self, path: impl Into<String>) -> Self {
         self.with("key-file", path)
     }
 
-    /// What to do with datagrams that are not encrypted. `require` refuses them all. `accept` takes them from members
-    /// that have no key yet. Needs a [`key_file`](Self::key_file).
+    /// The key of the cluster, in the place of a [`key_file`](Self::key_file): 32 random bytes, or the text of such a
+    /// file.
+    pub fn key(mut self, key: impl AsRef<[u8]>) -> Self {
+        let key = key.as_ref();
+        let text = key.try_into().map_or_else(|_| key.to_vec(), |bytes| file::encode(bytes).into());
+        self.0.key = Some(KeyText(text));
+        self
+    }
+
+    /// Who may take part. `require`, the default: only nodes with the key. `accept`: also those that have no key yet.
+    /// `off`: this node has no key, and anybody who reaches its port can join.
     pub fn seal(self, sealing: impl Into<String>) -> Self {
         self.with("seal", sealing)
     }
@@ -293,7 +317,6 @@ impl Given {
         let api = self.last("api").map(|value| check_api(&value)).transpose()?;
         let mut settings = Settings::new(cluster, api, Strings::NONE);
         settings.api.serve = self.serve;
-        settings.keys.functions = self.key_functions;
         for option in OPTIONS.iter().flat_map(|group| group.options) {
             let Some(set) = option.set else { continue };
             let name = option.name();
@@ -319,6 +342,9 @@ impl Given {
             settings.council.bootstrap = Bootstrap::FoundingClaim;
         }
         check_agent(&mut settings, seeds)?;
+        let key = self.key.as_ref().map(|text| text.0.as_slice());
+        let keys = settings.keys.complete(key, &KEY_WORDS);
+        keys.map_err(|error| StartError::Option(error.to_string()))?;
         Ok(settings)
     }
 }

@@ -7,6 +7,7 @@ use midge::ConfigError;
 
 use crate::agent;
 use crate::cli::OptionError;
+use crate::redact::without_keys;
 use crate::tags::{NeverLeads, Refusal};
 
 /// Why the agent has not started. Nothing of it remains in the process, so the program can start another agent.
@@ -50,13 +51,13 @@ impl Error for StartError {}
 
 impl From<OptionError> for StartError {
     fn from(error: OptionError) -> Self {
-        Self::Option(error.to_string())
+        Self::Option(without_keys(&error))
     }
 }
 
 impl From<agent::StartError> for StartError {
     fn from(error: agent::StartError) -> Self {
-        let text = error.to_string();
+        let text = without_keys(&error);
         match error {
             agent::StartError::System(..) => Self::System(text),
             agent::StartError::Bind(error) if error.is_in_use() => Self::PortInUse(text),

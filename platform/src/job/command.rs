@@ -9,6 +9,7 @@ use nix::libc;
 use nix::unistd::{Pid, read};
 
 use crate::child;
+use crate::keys::KEY_VARIABLE;
 use crate::logger::complain;
 use crate::os::{self, Reason, Strings};
 use crate::text::Excerpt;
@@ -97,7 +98,7 @@ impl Command<'_> {
         self.exit_because(unsafe { child::execute(&mut words, &environment, path) })
     }
 
-    /// The environment of the command, with a null pointer at the end.
+    /// The environment of the command, with a null pointer at the end. It never has the key of the cluster.
     fn environment(&self) -> Vec<*const c_char> {
         // The length of the name with its `=`.
         let name_len = |variable: &'_ CStr| {
@@ -110,10 +111,14 @@ impl Command<'_> {
             };
             self.variables.iter().any(has_name_of)
         };
+        let is_key = |entry: &CStr| {
+            let value = entry.to_bytes().strip_prefix(KEY_VARIABLE.as_bytes());
+            value.is_some_and(|value| value.starts_with(b"="))
+        };
         let mut pointers: Vec<_> =
             self.variables.iter().map(|variable| variable.as_ptr()).collect();
         for entry in self.environment {
-            if !is_replaced(entry) {
+            if !is_replaced(entry) && !is_key(entry) {
                 pointers.push(entry.as_ptr());
             }
         }

@@ -8,6 +8,7 @@ use midge::limits::KEYS;
 use midge::seal::{Key, Keyring, XChaCha20Poly1305};
 use nix::errno::Errno;
 use nix::libc;
+use nix::unistd::geteuid;
 
 use crate::files::{Metadata, PATH_BYTES, c_path, open_file, read_all, read_metadata};
 use crate::lines::{each_line, wipe};
@@ -27,6 +28,8 @@ pub enum KeyFileError {
     NotAFile,
     /// Other users may read or write it. The value is the argument of chmod(1) that mends this.
     Exposed(&'static str),
+    /// It belongs to another user than root and that of the agent.
+    Foreign,
     /// It is longer than [`FILE_BYTES`].
     Long,
     /// It has no key.
@@ -48,6 +51,9 @@ impl KeyFileError {
             Self::Exposed(mode) => {
                 write!(f, "other users can read or change the keys; run: chmod {mode} {path}")
             }
+            Self::Foreign => f.write_str(
+                "another user owns it, and can change the keys; give it to root or to the user of the agent",
+            ),
             Self::Long => write!(f, "longer than {FILE_BYTES} bytes, so it is no key file"),
             Self::Empty => {
                 write!(
@@ -71,12 +77,12 @@ impl From<Errno> for KeyFileError {
     }
 }
 
-/// Reads the keys of a file. The node seals with the first one.
+/// Reads the keys of a file, whoever owns it. These keys only open recorded datagrams.
 ///
 /// # Errors
 /// The file cannot be used.
 pub(crate) fn read(path: &str) -> Result<Keyring, KeyFileError> {
-    keyring(&read_keys(path)?)
+    keyring(&read_keys(path, None)?)
 }
 
 pub(super) type Keys = Vec<[u8; KEY_BYTES], KEYS>;
@@ -91,15 +97,27 @@ pub(super) fn keyring(keys: &[[u8; KEY_BYTES]]) -> Result<Keyring, KeyFileError>
     Ok(keyring)
 }
 
+/// Reads the keys that a node will trust.
+pub(super) fn read_own_keys(path: &str) -> Result<Keys, KeyFileError> {
+    read_keys(path, Some(geteuid().as_raw()))
+}
+
+/// With a `user`, the file has to belong to that user or to root.
 #[inline(never)]
-pub(super) fn read_keys(path: &str) -> Result<Keys, KeyFileError> {
+fn read_keys(path: &str, user: Option<u32>) -> Result<Keys, KeyFileError> {
     let file = open_file(path)?;
     let metadata = read_metadata(file.as_raw_fd(), c"")?;
     if metadata.kind != libc::S_IFREG {
         return Err(KeyFileError::NotAFile);
     }
-    // In a directory that other users cannot enter, the permissions of the file do not matter. But if the path is a
-    // symbolic link, the file itself may be in another directory, so its permissions matter.
+    if metadata.owner != 0 && user.is_some_and(|user| user != metadata.owner) {
+        return Err(KeyFileError::Foreign);
+    }
+    if metadata.permissions & 0o022 != 0 {
+        return Err(KeyFileError::Exposed("go-w"));
+    }
+    // In a directory that other users cannot enter, they cannot read the file. But if the path is a symbolic link, the
+    // file itself may be in another directory.
     let can_others_reach_file = || {
         let is_link = look_at_path(path).is_none_or(|link| link.kind == libc::S_IFLNK);
         let name_at = path.bytes().rposition(|byte| byte == b'/').map_or(0, |slash| slash + 1);
@@ -128,7 +146,7 @@ fn look_at_path(path: &str) -> Option<Metadata> {
 }
 
 /// The argument of chmod(1) that hides a file or a directory from other users; `None` if it is already hidden. If root
-/// owns the file, its group may have access, because systemd passes credentials as files of root with the mode 0440.
+/// owns the file, its group may read it, because systemd passes credentials as files of root with the mode 0440.
 fn chmod_to_hide(metadata: &Metadata) -> Option<&'static str> {
     let (others, mode) = if metadata.owner == 0 { (0o007, "o=") } else { (0o077, "go=") };
     (metadata.permissions & others != 0).then_some(mode)
@@ -295,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn file_that_others_can_read_is_refused() {
+    fn file_that_others_can_read_or_write_is_refused() {
         let directory = std::env::temp_dir().join(format!("midge-keys-{}", std::process::id()));
         fs::create_dir_all(&directory).unwrap();
         let path = directory.join("key");
@@ -312,12 +330,19 @@ mod tests {
         assert_eq!(read_with(0o755, 0o600, path), Ok(1));
         assert_eq!(read_with(0o755, 0o400, path), Ok(1));
         assert_eq!(read_with(0o755, 0o640, path), if is_root { Ok(1) } else { exposed });
-        for mode in [0o644, 0o604, 0o602] {
+        for mode in [0o644, 0o604] {
             assert_eq!(read_with(0o755, mode, path), exposed, "{mode:o}");
+        }
+        for (directory, file) in [(0o755, 0o620), (0o755, 0o602), (0o700, 0o660), (0o700, 0o666)] {
+            assert_eq!(read_with(directory, file, path), Err(KeyFileError::Exposed("go-w")));
         }
         assert_eq!(read_with(0o700, 0o644, path), Ok(1));
         assert_eq!(read_with(0o700, 0o644, link.to_str().unwrap()), exposed);
         assert_eq!(read_with(0o700, 0o600, link.to_str().unwrap()), Ok(1));
+        if is_root {
+            std::os::unix::fs::chown(path, Some(54_321), None).unwrap();
+        }
+        assert_eq!(read_keys(path, Some(54_322)).err(), Some(KeyFileError::Foreign));
         assert_eq!(read(directory.to_str().unwrap()).err(), Some(KeyFileError::NotAFile));
         fs::write(path, "#".repeat(FILE_BYTES + 1)).unwrap();
         assert_eq!(read(path).err(), Some(KeyFileError::Long));

@@ -1,6 +1,7 @@
 //! Reads the key file, and gives its keys to the node. The node seals datagrams with them.
 //!
 //! - `file`: reads a key file
+//! - [`settings`]: where the keys come from
 //! - [`reader`]: reads the key file again while the agent runs
 //! - [`orders`]: the choice of a key for the whole cluster
 //! - [`session`]: the random session of this node, which makes its nonces unique
@@ -9,36 +10,26 @@ pub mod file;
 pub mod orders;
 mod reader;
 mod session;
+mod settings;
 
 use log::Level;
 use midge::Node;
-use midge::seal::{Keyring, Sealing};
+use midge::seal::Sealing;
 use nix::errno::Errno;
 
 use crate::logger::say;
 use crate::os::fill_random;
 use file::KeyFileError;
-pub(crate) use file::read as read_keys;
+pub(crate) use reader::Reader;
 pub(crate) use session::SessionWatch;
-use session::new_session;
-
-/// The key file of a node, and whether the node also accepts plain datagrams.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct KeySource {
-    pub(crate) path: &'static str,
-    pub(crate) sealing: Sealing,
-    pub(crate) read: ReadKeys,
-}
-
-/// The type of [`read_keys`]. `KeyFunctions` says why the agent calls it through a pointer.
-pub(crate) type ReadKeys = fn(&str) -> Result<Keyring, KeyFileError>;
+pub(crate) use settings::{KEY_VARIABLE, KeySettings, KeyWords, NO_SEAL_CHOICE, SEAL_CHOICES};
 
 /// A key file, and what is wrong with it.
 pub(crate) struct Trouble<'p>(pub(crate) &'p str, pub(crate) KeyFileError);
 
 impl Trouble<'_> {
     /// Logs that the agent has failed to reload the file.
-    pub(crate) fn log(&self) {
+    fn log(&self) {
         let (path, note) = (self.0, "the node keeps its earlier keys");
         say(Level::Error, format_args!("key_file={path} note=\"{note}: {self}\""));
     }
@@ -47,18 +38,6 @@ impl Trouble<'_> {
 impl core::fmt::Display for Trouble<'_> {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         self.1.write(f, self.0)
-    }
-}
-
-impl KeySource {
-    /// Reads the file, and gives the keys to the node.
-    ///
-    /// # Errors
-    /// The file cannot be used, or the system gives no random numbers. The node then keeps its earlier keys.
-    pub(crate) fn load<const N: usize>(self, node: &mut Node<N>) -> Result<(), KeyFileError> {
-        let keyring = (self.read)(self.path)?;
-        node.set_keys(keyring, self.sealing, new_session()?);
-        Ok(())
     }
 }
 

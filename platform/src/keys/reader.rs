@@ -1,11 +1,13 @@
-//! Reads the key file again while the agent runs. A [helper process](helper) reads it, so that the event loop of the
-//! agent never waits for the disk.
+//! Reads the key file again every 10 seconds, by its path, so that a replaced file or symbolic link counts, too. A
+//! [helper process](helper) reads it, so that the event loop never waits for the disk.
 
 use heapless::Vec;
 use midge::limits::KEYS;
-use midge::seal::Keyring;
+use midge::seal::{Fingerprint, Keyring};
+use midge::{Duration, Instant};
 use nix::errno::Errno;
 
+use super::Trouble;
 use super::file::{self, KeyFileError};
 use crate::helper::{self, Helper, Work, error_byte};
 use crate::lines::wipe;
@@ -21,10 +23,12 @@ use crate::socket::Socket;
 const ANSWER_BYTES: usize = 1 + KEYS * 32;
 
 /// All errors except [`KeyFileError::Line`] and those of the system.
-const OTHERS: [KeyFileError; 6] = [
+const OTHERS: [KeyFileError; 8] = [
     KeyFileError::NotAFile,
     KeyFileError::Exposed("o="),
     KeyFileError::Exposed("go="),
+    KeyFileError::Exposed("go-w"),
+    KeyFileError::Foreign,
     KeyFileError::Long,
     KeyFileError::Empty,
     KeyFileError::Full,
@@ -32,40 +36,62 @@ const OTHERS: [KeyFileError; 6] = [
 const FIRST_OTHER: u8 = 200;
 const LINE: u8 = 255;
 
-/// Reads the key file when it is told to, with one helper at a time.
-#[derive(Debug, Default)]
-pub(super) struct Reader {
-    /// The file has to be read.
-    is_wanted: bool,
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// Watches the key file, with one helper at a time.
+#[derive(Debug)]
+pub(crate) struct Reader {
+    path: &'static str,
+    next_read: Instant,
     helper: Option<Helper>,
     /// What the helper has answered.
     result: Option<Result<Keyring, KeyFileError>>,
+    /// The keys of the last reading, or its error.
+    last: Result<Vec<Fingerprint, KEYS>, KeyFileError>,
 }
 
 impl Reader {
-    /// Makes [`run`](Self::run) read the file again. If a helper is still reading it, the next one starts after that.
-    pub(super) fn refresh(&mut self) {
-        self.is_wanted = true;
+    /// Watches a file that has these keys now.
+    pub(crate) fn new(now: Instant, path: &'static str, keyring: &Keyring) -> Self {
+        let last = Ok(keyring.fingerprints().collect());
+        Self { path, next_read: now + INTERVAL, helper: None, result: None, last }
     }
 
-    /// Starts a helper if the file has to be read. The first call after the helper has ended returns the result.
-    pub(super) fn run(
+    /// When [`run`](Self::run) is due. It is also due after an event of the helper.
+    pub(crate) fn poll_timeout(&self) -> Instant {
+        if self.helper.is_some() { Instant::FAR_FUTURE } else { self.next_read }
+    }
+
+    /// Makes [`run`](Self::run) read the file as soon as it can, and report even what has not changed.
+    pub(crate) fn refresh(&mut self) {
+        (self.next_read, self.last) = (Instant::ZERO, Ok(Vec::new()));
+    }
+
+    /// Returns the keys of the file if they have changed. Logs an error that is new.
+    pub(crate) fn run(
         &mut self,
-        path: &str,
+        now: Instant,
         start_helper: helper::Start,
         poll: &Poll,
         token: Token,
-    ) -> Option<Result<Keyring, KeyFileError>> {
-        let result = self.poll();
-        if result.is_some() || self.helper.is_some() || !core::mem::take(&mut self.is_wanted) {
-            return result;
+    ) -> Option<Keyring> {
+        let mut result = self.poll();
+        if result.is_none() && self.poll_timeout() <= now {
+            self.next_read = now + INTERVAL;
+            let input = self.path.as_bytes();
+            let work = Work { run: send_keys, kind: 0, directory: None, input };
+            match Helper::start(start_helper, poll, token, &work) {
+                Ok(helper) => self.helper = Some(helper),
+                Err(error) => result = Some(Err(error.into())),
+            }
         }
-        let work = Work { run: send_keys, kind: 0, directory: None, input: path.as_bytes() };
-        match Helper::start(start_helper, poll, token, &work) {
-            Ok(helper) => self.helper = Some(helper),
-            Err(error) => return Some(Err(error.into())),
+        let result = result?;
+        let found = result.as_ref().map(|keys| keys.fingerprints().collect()).map_err(|why| *why);
+        if found == self.last {
+            return None;
         }
-        None
+        self.last = found;
+        result.inspect_err(|error| Trouble(self.path, *error).log()).ok()
     }
 
     fn poll(&mut self) -> Option<Result<Keyring, KeyFileError>> {
@@ -89,7 +115,7 @@ impl Reader {
 
 /// The work of the helper: reads the key file, and sends the keys or the error.
 fn send_keys(socket: &Socket, work: &Work<'_>) {
-    let mut answer = encode(file::read_keys(str::from_utf8(work.input).unwrap_or_default()));
+    let mut answer = encode(file::read_own_keys(str::from_utf8(work.input).unwrap_or_default()));
     let _ = socket.send(&answer);
     wipe(&mut answer);
 }
@@ -156,10 +182,11 @@ mod tests {
         let path = env::temp_dir().join(format!("midge-key-reader-{}", process::id()));
         fs::write(&path, file::encode(&[7; 32])).expect("a file");
         fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).expect("its own file");
-        let (poll, mut reader) = (Poll::new().expect("a poll"), Reader::default());
-        let name = path.to_str().expect("UTF-8");
-        let run = |reader: &mut Reader, start| reader.run(name, start, &poll, Token(0));
-        assert!(run(&mut reader, helper::fork).is_none(), "nothing has to be read");
+        let name = path.to_str().expect("UTF-8").to_owned().leak();
+        let (poll, earlier) = (Poll::new().expect("a poll"), file::keyring(&[[1; 32]]));
+        let mut reader = Reader::new(Instant::ZERO, name, &earlier.expect("a key"));
+        let run = |reader: &mut Reader, start| reader.run(Instant::ZERO, start, &poll, Token(0));
+        assert!(run(&mut reader, helper::fork).is_none() && reader.helper.is_none(), "not due");
         // This helper never answers.
         let hangs: helper::Start = |_, socket| {
             core::mem::forget(socket);
@@ -168,12 +195,13 @@ mod tests {
         reader.refresh();
         assert!(run(&mut reader, hangs).is_none());
         reader.refresh();
-        assert!(run(&mut reader, helper::fork).is_none() && reader.is_wanted, "one at a time");
+        assert!(run(&mut reader, helper::fork).is_none());
+        assert_eq!(reader.next_read, Instant::ZERO, "one at a time");
         // Without the helper that hangs, the next one starts.
         reader.helper = None;
         let keyring = loop {
             match run(&mut reader, helper::fork) {
-                Some(result) => break result.expect("the file has a key"),
+                Some(keyring) => break keyring,
                 None => thread::sleep(time::Duration::from_millis(1)),
             }
         };

@@ -114,7 +114,15 @@ impl Agent {
         let log = File::create(work.join("agent.log")).expect("the file can be written");
         let api = work.join("agent.sock");
         let mut command = Self::program();
-        command.args(["agent", "--bind", "127.0.0.1:0", "--clockbound", "auto", "--api"]);
+        command.args([
+            "agent",
+            "--seal=off",
+            "--bind",
+            "127.0.0.1:0",
+            "--clockbound",
+            "auto",
+            "--api",
+        ]);
         let process = command.arg(&api).stderr(log).spawn().expect("the agent starts");
         Self { process, api }
     }

@@ -55,6 +55,10 @@ const LEASE: Duration = Duration::from_secs(4);
 
 /// An agent on loopback with a short period.
 fn builder(name: &str) -> Builder {
+    without_key(name).key([7; 32])
+}
+
+fn without_key(name: &str) -> Builder {
     let period = Duration::from_millis(100);
     Agent::builder(name).cluster("test").bind("127.0.0.1:0").period(period).clockbound("off")
 }
@@ -521,21 +525,45 @@ fn agent_in_a_program_answers_midge_commands() {
     assert!(!fs::exists(&path).expect("the directory can be read"));
 }
 
-#[test]
-fn agents_with_a_key_find_each_other() {
+/// Writes a key file with a key for each of these bytes.
+fn write_keys(path: &str, bytes: &[u8]) {
     use std::os::unix::fs::PermissionsExt;
 
+    let lines: Vec<_> = bytes.iter().map(|byte| format!("{byte:02x}").repeat(32)).collect();
+    fs::write(path, lines.join("\n")).expect("a new file");
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600)).expect("its own file");
+}
+
+#[test]
+fn agent_starts_only_with_one_source_of_keys_or_with_sealing_off() {
+    let key = "q83vEjRWeJCrze8SNFZ4kKvN7xI0VniQq83v+/RWeJA=";
+    for (builder, why) in [
+        (without_key("a"), "midge keygen"),
+        (without_key("a").seal("accept"), "key_file"),
+        (without_key("a").key([7; 31]), "is no key"),
+        (without_key("a").key(""), "no key"),
+        (without_key("a").key(key).key_file("/x"), "only one"),
+        (without_key("a").key(key).seal("off"), "--seal off"),
+        (without_key("a").key_file(key), "looks like a key"),
+        (without_key("a").bind(key), "looks like a key"),
+    ] {
+        let error = builder.start().expect_err(why).to_string();
+        assert!(error.contains(why) && !error.contains(&key[..20]), "{error}");
+    }
+    assert!(!format!("{:?}", without_key("a").key(key)).contains("113, 56"));
+    drop(without_key("a").seal("off").start().expect("it starts"));
+}
+
+#[test]
+fn key_that_is_added_to_the_file_lets_in_those_who_have_it_as_bytes_or_text() {
     let directory = Directory::new();
-    let key = directory.path("key");
-    fs::write(&key, "5e".repeat(32)).expect("a new file");
-    fs::set_permissions(&key, fs::Permissions::from_mode(0o600)).expect("its own file");
-    let incomplete = builder("a").key_file(&key).start();
-    assert!(
-        matches!(&incomplete, Err(StartError::Option(text)) if text.contains("--seal")),
-        "{incomplete:?}"
-    );
-    let sealed = |name| builder(name).key_file(&key).seal("require");
-    let first = sealed("a").start().expect("it starts");
-    let second = sealed("b").join([address(&first, "a")]).start().expect("it starts");
-    wait_for(&second, |event| matches!(event, Event::Member(member) if member.name == "a"));
+    let file = directory.path("key");
+    write_keys(&file, &[1]);
+    let first = without_key("a").key_file(&file).start().expect("it starts");
+    write_keys(&file, &[1, 0x5e]);
+    for (name, key) in [("b", vec![0x5e; 32]), ("c", "5e".repeat(32).into_bytes())] {
+        let other = without_key(name).key(key).join([address(&first, "a")]).start();
+        let other = other.expect("it starts");
+        wait_for(&other, |event| matches!(event, Event::Member(member) if member.name == "a"));
+    }
 }

@@ -93,14 +93,9 @@ fn status_page_and_metrics_cannot_share_a_port() {
 }
 
 #[test]
-fn key_file_and_seal_need_each_other() {
-    for option in ["--key-file=/x", "--seal=require"] {
-        assert_refused(&[option], &["--key-file, --seal: give both"]);
-    }
-    assert_refused(
-        &["--key-file=/x", "--seal=yes"],
-        &["--seal: `yes` is neither accept nor require"],
-    );
+fn options_for_keys_that_contradict_each_other_are_refused() {
+    assert_refused(&["--key-file=/x", "--seal=off"], &["--seal off: remove it"]);
+    assert_refused(&["--seal=yes"], &["--seal: `yes` is none of require, accept or off"]);
 }
 
 #[test]
@@ -359,8 +354,7 @@ fn removed_default_directory_of_the_socket_is_made_again() {
     if !geteuid().is_root() {
         return skip("service-limits");
     }
-    let script =
-        r#"mount -t tmpfs tmpfs /run && exec "$0" agent --bind 127.0.0.1:0 --cluster removed"#;
+    let script = r#"mount -t tmpfs tmpfs /run && exec "$0" agent --seal off --bind 127.0.0.1:0 --cluster removed"#;
     let mut unshare = without_variables("unshare");
     unshare.args(["--mount", "sh", "-c", script]).arg(binary()).stderr(Stdio::null());
     let agent = Running::start(&mut unshare);

@@ -197,8 +197,7 @@ fn refusal_names_the_member_that_a_change_of_keys_would_cut_off() {
     refused(&agents[0], &["key", "use", "0123456789abcdef"], &["no member has this key"]);
     refused(&agents[0], &["key", "remove", "0123456789abcdef"], &["no member has this key"]);
     let second = cluster.add_key(&[0, 1]);
-    let parts =
-        ["Add the key to each key file that lacks it, and send SIGHUP", "n2 ", " lacks the key"];
+    let parts = ["Add the key to each key file that lacks it", "n2 ", " lacks the key"];
     refused(&agents[0], &["key", "use", &second], &parts);
     let parts = ["n0 ", "n1 ", "n2 ", "seals with this key"];
     refused(&agents[1], &["key", "remove", &first], &parts);

@@ -30,6 +30,7 @@ mod hostile_http;
 mod inherited;
 mod join_cmd;
 mod keep_vote;
+mod key_defaults;
 mod key_groups;
 mod key_orders;
 mod late_network;

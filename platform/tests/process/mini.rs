@@ -25,7 +25,7 @@ use crate::harness::{
 use crate::late_network::in_network;
 use crate::sealing::key_file;
 
-fn program() -> &'static Path {
+pub(crate) fn program() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_midge-mini"))
 }
 
@@ -66,8 +66,14 @@ impl Mini {
             "--api=DIR/api",
             "--on-leader=sh -c 'echo $MIDGE_EVENT_KIND $(cat) >>DIR/told'",
         ];
-        let options =
-            common.iter().chain(more).map(|option| option.replace("DIR/", &own)).collect();
+        let has_key = more.iter().any(|option| option.starts_with("--key-file"));
+        let seal = if has_key { &[][..] } else { &["--seal=off"] };
+        let options = common
+            .iter()
+            .chain(seal)
+            .chain(more)
+            .map(|option| option.replace("DIR/", &own))
+            .collect();
         let mut mini = Self { directory, options, process: None, addr: String::new() };
         mini.start_again();
         mini
@@ -438,8 +444,8 @@ fn mini_explains_each_error_and_prints_its_version_and_a_short_help() {
         (&["--keep-vote"], 2, "--keep-vote: add --state-dir DIR"),
         (&["--bootstrap=no"], 2, "--bootstrap: `no` is a value, but this option takes none"),
         (&["--state-dir", "--bootstrap"], 2, "--state-dir: `--bootstrap` is another option"),
-        (&["--seal=require"], 2, "--seal: add --key-file PATH"),
-        (&["--bind=127.0.0.1:0", "--name=a\nb"], 1, "name"),
+        (&["--seal=accept"], 2, "no key"),
+        (&["--bind=127.0.0.1:0", "--seal=off", "--name=a\nb"], 1, "name"),
         (&["status", "--api", &missing], 4, "no midge-mini answers at"),
     ] {
         let output = run(arguments);

@@ -17,7 +17,7 @@ use crate::harness::{
 use crate::lease_clients::Clients;
 
 /// Writes a file that only its owner can read.
-fn write_secret(path: &Path, text: &str) {
+pub(crate) fn write_secret(path: &Path, text: &str) {
     fs::write(path, text).expect("a new file");
     fs::set_permissions(path, Permissions::from_mode(0o600)).expect("its own file");
 }

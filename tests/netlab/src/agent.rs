@@ -54,12 +54,13 @@ impl Kind {
     }
 
     /// Returns the command that starts an agent. Its settings are the program's defaults, except that foca, serf and
-    /// etcd log only warnings or errors. The field [`Agent::base`] explains `base`.
+    /// etcd log only warnings or errors, and that midge does not encrypt, like the others. The field [`Agent::base`] explains `base`.
     fn command(&self, own: Ipv4Addr, seed: Option<Ipv4Addr>, base: &Path) -> Command {
         let mut command = Command::new(self.program());
         command.env_clear();
         match self {
             Self::Midge(_) => {
+                command.env("MIDGE_SEAL", "off");
                 command.arg("agent").args(["--name", &format!("node{}", own.octets()[3])]);
                 command.args(["--bind", &own.to_string()]).arg("--api").arg(base);
                 command.args(seed.iter().flat_map(|seed| ["--join".into(), seed.to_string()]));

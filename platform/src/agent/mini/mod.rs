@@ -15,6 +15,7 @@ use std::ffi::c_int;
 use heapless::Vec;
 use log::Level;
 use midge::limits::SEEDS;
+use midge::seal::SESSION_BYTES;
 use midge::{Address, Event, Instant, Node, Status};
 use nix::errno::Errno;
 
@@ -27,12 +28,12 @@ use super::state_dir::StateDir;
 use super::udp::{Buffer, Received, Sent, Udp};
 use super::voting::{Voting, log_departure};
 use super::{
-    Bootstrap, CAPACITY, NAMES, SIGNALS, Settings, StartError, UDP, start_node, voting_address,
+    Bootstrap, CAPACITY, DISK, NAMES, SIGNALS, StartError, UDP, start_node, voting_address,
 };
 use crate::address::is_wildcard;
 use crate::helper;
 use crate::http::{Access, bind_unix};
-use crate::keys::{KeySource, SessionWatch, Trouble, log_sealing, read_keys};
+use crate::keys::{Reader, SessionWatch, log_sealing};
 use crate::logger::{self, say};
 use crate::os::{self, Reason, Slot, Strings};
 use crate::poll::{Events, Poll};
@@ -115,6 +116,8 @@ struct Mini<'s> {
     state: Option<StateDir>,
     clock: ClockWatch,
     session: SessionWatch,
+    /// `None` if the node has no key file.
+    key_file: Option<Reader>,
     signals: Signals,
     hook: Hook,
     lease_log: LeaseLog,
@@ -160,10 +163,13 @@ impl<'s> Mini<'s> {
         let own = choice.address;
         let identity = need(voting.begin(own));
         identity.other_voters().for_each(|voter| add_seed(&mut seeds, voter));
-        if let Some(source) = key_source(settings) {
+        let keys = &settings.keys;
+        if keys.is_on() {
             os::hide_memory();
-            need(source.load(node).map_err(|error| StartError::Keys(source.path, error)));
         }
+        need(keys.load(node).map_err(|error| StartError::Keys(keys.path(), error)));
+        let key_file = keys.file.zip(node.keyring());
+        let key_file = key_file.map(|(path, (keyring, _))| Reader::new(os::now(), path, keyring));
         need(start_node(settings, node, own, &settings.member.tags, &identity));
         let is_own = |seed: &Address| advertise::is_own(*seed, false, own, bound);
         for seed in seeds.iter().filter(|seed| !is_own(seed)) {
@@ -196,6 +202,7 @@ impl<'s> Mini<'s> {
             voting,
             clock: ClockWatch::new(&settings.clock),
             session: SessionWatch::default(),
+            key_file,
             signals,
             hook: Hook::new(settings),
             lease_log: LeaseLog::EMPTY,
@@ -239,6 +246,7 @@ impl<'s> Mini<'s> {
             self.node.handle_timeout(now);
             self.clock.run(now, self.node);
             self.update_peers(now);
+            self.update_keys(now);
             self.check_address(now);
             self.flush();
             clients.run(now, &self.poll, self.node, &mut self.clock.time);
@@ -249,6 +257,7 @@ impl<'s> Mini<'s> {
 
     fn poll_timeout(&self) -> Instant {
         let next = self.clock.poll_timeout().min(self.voting.poll_timeout());
+        let next = self.key_file.as_ref().map_or(next, |file| file.poll_timeout().min(next));
         // A node that leaves stores no addresses of members.
         let state = self.state.as_ref().filter(|_| !self.node.status().leaving);
         let next = state.map_or(next, |state| state.poll_timeout().min(next));
@@ -284,18 +293,23 @@ impl<'s> Mini<'s> {
                 Request::Terminate if self.voting.is_durable() => self.node.stop(now),
                 Request::Terminate | Request::Interrupt => self.node.leave(now),
                 Request::Child => self.hook.handle_ends(now),
-                Request::Reload => self.reload_keys(),
+                Request::Reload => self.key_file.iter_mut().for_each(Reader::refresh),
                 Request::Dump => {}
             }
         }
     }
 
-    /// Reads the key file again. This blocks the loop, but happens only when an operator asks for it with SIGHUP.
-    fn reload_keys(&mut self) {
-        let Some(source) = key_source(&self.options.settings) else { return };
-        match source.load(self.node) {
-            Ok(()) => log_sealing(self.node),
-            Err(error) => Trouble(source.path, error).log(),
+    /// Gives the node the keys of the key file, if they have changed. This function is not inlined, so that the loop
+    /// needs less of the stack.
+    #[inline(never)]
+    fn update_keys(&mut self, now: Instant) {
+        if let Some(file) = &mut self.key_file
+            && let Some(sealing) = self.options.settings.keys.sealing
+            && let Some(keyring) = file.run(now, helper::fork, &self.poll, DISK)
+        {
+            // `set_keys` ignores these zeros, because the node already has a session.
+            self.node.set_keys(keyring, sealing, [0; SESSION_BYTES]);
+            log_sealing(self.node);
         }
     }
 
@@ -476,10 +490,4 @@ fn choose_address(
 /// If there is no room, the other seeds are enough.
 fn add_seed(seeds: &mut Seeds, seed: Address) {
     let _ = seeds.push(seed);
-}
-
-/// `None` if datagrams are not sealed.
-fn key_source(settings: &Settings) -> Option<KeySource> {
-    let (path, sealing) = (settings.keys.file?, settings.keys.sealing?);
-    Some(KeySource { path, sealing, read: read_keys })
 }

@@ -5,13 +5,13 @@ use core::fmt;
 use heapless::String;
 use midge::config::validate_cluster;
 use midge::limits::TAGS_BYTES;
-use midge::seal::Sealing;
 use nix::sys::utsname::uname;
 
 use super::{Seeds, fail, print};
 use crate::address::{DEFAULT_PORT, parse_address};
 use crate::agent::{Bootstrap, Job, Settings};
 use crate::child::CommandLine;
+use crate::keys::{KEY_VARIABLE, KeyWords, NO_SEAL_CHOICE, SEAL_CHOICES};
 use crate::lines::{items, trim};
 use crate::logger::find_level;
 use crate::os::Strings;
@@ -35,15 +35,18 @@ usage: midge-mini [OPTION ...]
   --bind ADDR[:PORT]           default [::]:6434
   --advertise ADDR[:PORT]      address that others send to
   --period MS                  protocol period, same everywhere; default 1000
-  --key-file PATH              seal all datagrams with the keys in this file
-  --seal accept                accept datagrams that are not sealed, too
+  --key-file PATH              keys of the cluster; or set MIDGE_KEY
+  --seal accept|off            accept plain datagrams; use no key
   --on-leader CMD              run CMD when the leader changes
   --api PATH                   socket for status; default /run/midge-mini.sock
   --log LEVEL                  error, warn, info (default) or debug
   --version                    print the version
 
-example: midge-mini --join 10.0.0.1 --state-dir /var/lib/midge
+example: midge-mini --key-file midge.key --join 10.0.0.1 --state-dir state
 ";
+
+const KEY_WORDS: KeyWords =
+    KeyWords { key: KEY_VARIABLE, start: "midge-mini --key-file midge.key ..." };
 
 const NO_ADDRESS: &str = "no IP address, such as 10.0.0.7, 10.0.0.7:7000 or [fd00::7]:7000";
 
@@ -91,12 +94,14 @@ impl Options {
             }
         }
         let Settings { member, council, keys, state_dir, .. } = &mut options.settings;
-        if keys.file.is_none() && keys.sealing.is_some() {
-            misuse(format_args!("--seal: add --key-file PATH"));
-        }
-        keys.sealing.get_or_insert(Sealing::Require);
         if (council.bootstrap == Bootstrap::Alone || council.keeps_vote) && state_dir.is_none() {
             misuse(format_args!("--bootstrap, --keep-vote: add --state-dir DIR"));
+        }
+        let key = environment.variable(KEY_VARIABLE).filter(|text| !text.is_empty());
+        if !options.is_status_command
+            && let Err(error) = keys.complete(key.map(str::as_bytes), &KEY_WORDS)
+        {
+            misuse(format_args!("{error}"));
         }
         if member.name.is_empty() {
             let system = uname().ok();
@@ -154,11 +159,9 @@ impl Options {
             }
             "--key-file" => settings.keys.file = Some(value),
             "--seal" => {
-                let choices = [("accept", Sealing::Accept), ("require", Sealing::Require)];
-                let is_it =
-                    |(name, _): &(&str, Sealing)| same_word(name.as_bytes(), value.as_bytes());
-                let choice = choices.into_iter().find(is_it).ok_or("neither accept nor require")?;
-                settings.keys.sealing = Some(choice.1);
+                let is_it = |(name, _): &(&str, _)| same_word(name.as_bytes(), value.as_bytes());
+                settings.keys.sealing =
+                    SEAL_CHOICES.into_iter().find(is_it).ok_or(NO_SEAL_CHOICE)?.1;
             }
             "--on-leader" => {
                 let command = CommandLine::parse(value).map_err(|_| "no command line")?;

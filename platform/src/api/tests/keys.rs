@@ -1,12 +1,10 @@
 //! `/v1/keys`: the list of the members' keys, and the error if members object to a change of the keys.
 
 use midge::message::{Failure, Kind};
-use midge::seal::Sealing;
 
 use super::cluster::{id, world};
 use super::*;
 use crate::api::keys::Advice;
-use crate::keys::KeySource;
 use crate::keys::orders::{Objection, Objections};
 
 /// Node 2 answers at once. Then it fails, while the agent still waits for node 1.
@@ -24,8 +22,7 @@ fn member_that_fails_after_its_answer_is_listed_once() {
     });
     let mut cluster = Cluster { now: START, ..Cluster::of(nodes.into()) };
     cluster.run(Duration::from_secs(2));
-    let source = KeySource { path: "", sealing: Sealing::Accept, read: |_| unreachable!() };
-    cluster.keys = KeyOrders::new(Some(source), helper::fork, Token(0));
+    cluster.keys = KeyOrders::new(true, helper::fork, Token(0));
     // Node 1 accepts the request, but never answers.
     cluster.nodes[1].start_messages(&mut cluster.messages[1].core);
     cluster.messages[1].core.accept(Kind::Driver, true);

@@ -82,7 +82,7 @@ impl Crowd {
             locks,
             messages,
             holds: Holds::new(true),
-            keys: KeyOrders::new(None, helper::fork, Token(0)),
+            keys: KeyOrders::new(false, helper::fork, Token(0)),
             events,
             time,
             counters,

@@ -12,11 +12,15 @@ use super::options::Options;
 use super::{Failure, connection};
 use crate::address::exclude_each_other;
 use crate::agent::{self, Bootstrap, CouncilSettings, Memory, Nobody, Settings};
+use crate::keys::{KEY_VARIABLE, KeyWords};
 use crate::logger;
 use crate::seeds::{Seeds, Source};
 use crate::text::cut;
 pub(crate) use error::OptionError;
 pub(crate) use options::OPTIONS;
+
+const KEY_WORDS: KeyWords =
+    KeyWords { key: KEY_VARIABLE, start: "midge agent --key-file midge.key ..." };
 
 pub(super) fn run(options: &Options) -> Result<(), Failure> {
     let memory = Memory::take_static().ok_or(Failure::Failed)?;
@@ -35,9 +39,12 @@ fn read_settings(options: &Options, seeds: &mut Seeds) -> Result<Settings, Failu
     let api = connection::api_paths(options, options.last("api"), cluster)?;
     let mut settings = Settings::new(cluster, Some(api), options.environment);
     settings.api.serve = Some(agent::serve_clients);
-    settings.keys.functions = Some(&agent::KEY_FUNCTIONS);
     options.apply(&mut settings, seeds)?;
     complete_settings(&mut settings, seeds).map_err(OptionError::print)?;
+    // There is no option `--key`, so this is the value of the variable.
+    let key = options.last("key").map(|value| value.text.as_bytes());
+    let keys = settings.keys.complete(key, &KEY_WORDS);
+    keys.map_err(|error| Failure::usage(format_args!("{error}")))?;
     Ok(settings)
 }
 
@@ -60,11 +67,6 @@ pub(crate) fn complete_settings(
     if settings.clock.required && settings.clock.segments.is_empty() {
         return Err(OptionError::Together(
             "--require-clockbound: there is no clock with --clockbound off; give only one of them",
-        ));
-    }
-    if settings.keys.file.is_some() != settings.keys.sealing.is_some() {
-        return Err(OptionError::Together(
-            "--key-file, --seal: give both: --seal require, or --seal accept until all nodes have the key",
         ));
     }
     check_founding(&settings.council, settings.state_dir.is_some())?;

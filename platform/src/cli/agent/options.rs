@@ -4,7 +4,6 @@
 //! Values are stored in the order of these tables. `--bind` has to come before `--advertise`, whose check needs it.
 
 use midge::Duration;
-use midge::seal::Sealing;
 
 use super::values::{
     add_founder, add_nameserver, add_network, add_seed, add_tag, checked, clock_segments, command,
@@ -16,6 +15,7 @@ use crate::agent::{Bootstrap, Job};
 use crate::cli::options::{Group, Opt, Topic, Value};
 use crate::cli::packed::text;
 use crate::group::find_group;
+use crate::keys::{NO_SEAL_CHOICE, SEAL_CHOICES};
 use crate::logger;
 use crate::seeds::Source;
 use crate::text::parse_digits;
@@ -42,12 +42,12 @@ pub(crate) const OPTIONS: &[Group] = &[
             name: "sealing",
             summary: "who may take part",
             notes: text!(
-                "Without a key, anybody on the network can join the cluster. With one, every datagram is \
-                 encrypted, and only nodes with the key take part.\n\n\
-                 The key file has one key a line, at most four. Nodes encrypt with the first one. After a \
-                 change of the file, send SIGHUP to the agent. To encrypt a running cluster, restart each node \
-                 with --seal accept. When all nodes have the key, restart each with --seal require.\n\n\
-             example: midge agent --key-file /etc/midge/key --seal require"
+                "Every datagram is encrypted, and only nodes with the key take part. The agent needs --key-file, \
+                 or the key itself in MIDGE_KEY. With --seal off, anybody who reaches its port can join.\n\n\
+                 The key file has one key a line, at most four. Nodes encrypt with the first one. To encrypt a \
+                 running cluster, restart each node with the key and --seal accept. Then restart each without \
+                 --seal.\n\n\
+             example: midge agent --key-file /etc/midge/key"
             ),
         }),
     },
@@ -58,7 +58,7 @@ pub(crate) const OPTIONS: &[Group] = &[
             summary: "who leads the cluster",
             notes: text!(
                 "Only a node with --state-dir votes, or founds a council. Only founders use --claim-lease, --voters and --lease.\n\n\
-             example: midge agent --bootstrap --state-dir /var/lib/midge"
+             example: midge agent --bootstrap-members a,b,c --state-dir /var/lib/midge"
             ),
         }),
     },
@@ -148,16 +148,15 @@ const JOINING: &[Opt] = &[
 ];
 
 const SEALING: &[Opt] = &[
-    Opt::new("key-file PATH", text!("file with the keys of the cluster; see midge keygen"))
+    Opt::new("key-file PATH", text!("file with the keys of the cluster, from midge keygen; read again when it changes"))
         .set(|settings, _, value| store(&mut settings.keys.file, path(value).map(Some))),
-    Opt::new("seal accept|require",
-        text!("what to do with datagrams that are not encrypted: accept them from members that have no key yet, or \
-               refuse them all"),
+    Opt::new("seal require|accept|off",
+        text!("require (default): only nodes with the key take part; accept: those without a key, too; off: this \
+               node has no key"),
     )
     .set(|settings, _, value| {
-        let sealing = value.choose(&[("accept", Sealing::Accept), ("require", Sealing::Require)]);
-        let sealing = sealing.ok_or("neither accept nor require");
-        store(&mut settings.keys.sealing, checked(value, sealing).map(Some))
+        let sealing = value.choose(&SEAL_CHOICES).ok_or(NO_SEAL_CHOICE);
+        store(&mut settings.keys.sealing, checked(value, sealing))
     }),
 ];
 

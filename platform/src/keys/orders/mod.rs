@@ -37,8 +37,7 @@ pub(crate) use request::ask_all;
 use request::{ANSWER_TIMEOUT, answer_timeout, ask, read_answers};
 use store::Store;
 
-use super::reader::Reader;
-use super::{KeySource, Trouble, log_sealing};
+use super::{Reader, log_sealing};
 use crate::helper;
 use crate::logger::say;
 use crate::messages::Messages;
@@ -57,8 +56,8 @@ const QUESTIONS: usize = 16;
 /// The keys of this node, as operators have chosen them.
 #[derive(Debug)]
 pub(crate) struct KeyOrders {
-    /// `None` if the node has no key.
-    source: Option<KeySource>,
+    /// Whether the node has keys.
+    is_on: bool,
     start_helper: helper::Start,
     token: Token,
     /// The choice that this node obeys.
@@ -80,20 +79,17 @@ pub(crate) struct KeyOrders {
     last_number: u32,
     change: Option<Change>,
     contact: Contact,
-    reader: Reader,
-    /// The keys that this node last read from the key file.
+    /// `None` if the node has no key file.
+    reader: Option<Reader>,
+    /// The keys that this node was last given, before the choice removes any.
     in_file: Option<Keyring>,
 }
 
 impl KeyOrders {
     /// Starts without a choice. An event with `token` means that a helper has answered.
-    pub(crate) fn new(
-        source: Option<KeySource>,
-        start_helper: helper::Start,
-        token: Token,
-    ) -> Self {
+    pub(crate) fn new(is_on: bool, start_helper: helper::Start, token: Token) -> Self {
         Self {
-            source,
+            is_on,
             start_helper,
             token,
             choice: Choice::NONE,
@@ -106,19 +102,20 @@ impl KeyOrders {
             last_number: 0,
             change: None,
             contact: Contact::default(),
-            reader: Reader::default(),
+            reader: None,
             in_file: None,
         }
     }
 
     /// Makes [`run`](Self::run) read the key file again.
     pub(crate) fn reload(&mut self) {
-        self.reader.refresh();
+        self.reader.iter_mut().for_each(Reader::refresh);
     }
 
-    /// Reads the stored choice, and makes the keys of the node obey it.
+    /// Reads the stored choice, and makes the keys of the node obey it. `file` is where these keys came from.
     pub(crate) fn start<const N: usize>(
         &mut self,
+        file: Option<&'static str>,
         directory: Option<BorrowedFd<'_>>,
         node: &mut Node<N>,
         messages: &mut Messages,
@@ -137,20 +134,18 @@ impl KeyOrders {
         }
         messages.core.accept(Kind::Driver, true);
         self.in_file = node.keyring().map(|(keyring, _)| keyring.clone());
+        let file = file.zip(self.in_file.as_ref());
+        self.reader = file.map(|(path, keyring)| Reader::new(os::now(), path, keyring));
         self.apply(node);
     }
 
-    /// Gives the node the keys of the key file, if a helper has read it.
-    fn take_file<const N: usize>(&mut self, poll: &Poll, node: &mut Node<N>) {
-        let Some(KeySource { path, .. }) = self.source else { return };
-        match self.reader.run(path, self.start_helper, poll, self.token) {
-            None => {}
-            Some(Ok(keyring)) => {
-                self.in_file = Some(keyring);
-                self.apply(node);
-                log_sealing(node);
-            }
-            Some(Err(error)) => Trouble(path, error).log(),
+    /// Gives the node the keys of the key file, if they have changed.
+    fn take_file<const N: usize>(&mut self, now: Instant, poll: &Poll, node: &mut Node<N>) {
+        let Some(reader) = &mut self.reader else { return };
+        if let Some(keyring) = reader.run(now, self.start_helper, poll, self.token) {
+            self.in_file = Some(keyring);
+            self.apply(node);
+            log_sealing(node);
         }
     }
 
@@ -166,8 +161,8 @@ impl KeyOrders {
         node.set_keys(keyring, sealing, [0; SESSION_BYTES]);
         match self.choice.in_use {
             Some(key) if !has_key => {
-                let note = "the cluster seals with this key, and the key file does not have it: add it, then \
-                            send SIGHUP";
+                let note =
+                    "the cluster seals with this key, and this node does not have it: add it";
                 say(Level::Warn, format_args!("key={key} note=\"{note}\""));
             }
             _ if version > 0 => {
@@ -179,7 +174,7 @@ impl KeyOrders {
 
     /// Whether this node has keys.
     pub(crate) const fn is_on(&self) -> bool {
-        self.source.is_some()
+        self.is_on
     }
 
     /// Begins a change on all members but the excluded ones, and returns its number. Returns `None` while another
@@ -212,7 +207,8 @@ impl KeyOrders {
         }
         let can_answer = self.questions.iter().any(|(_, version, _)| self.is_settled(*version));
         let retry = if can_answer { now + RETRY } else { Instant::FAR_FUTURE };
-        self.contact.poll_timeout().min(retry)
+        let read = self.reader.as_ref().map_or(Instant::FAR_FUTURE, Reader::poll_timeout);
+        self.contact.poll_timeout().min(retry).min(read)
     }
 
     /// Goes on with everything that is under way. Returns whether there is something to send, or to tell a client.
@@ -228,7 +224,7 @@ impl KeyOrders {
         if !self.is_on() {
             return false;
         }
-        self.take_file(poll, node);
+        self.take_file(now, poll, node);
         self.read_questions(now, node, messages);
         self.write(poll, directory, node);
         let has_answered = self.answer_questions(now, node, messages);

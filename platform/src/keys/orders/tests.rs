@@ -18,7 +18,6 @@ fn messages_arrive_while_the_state_directory_hangs() {
         core::mem::forget(socket);
         Ok(0)
     };
-    let source = KeySource { path: "", sealing: Sealing::Require, read: |_| unreachable!() };
     let (poll, directory) = (Poll::new().unwrap(), std::fs::File::open("/proc/self").unwrap());
     let directory = Some(directory.as_fd());
     let (own, mut now) = (Address::v4([10, 0, 0, 1], 6434), NOW);
@@ -28,8 +27,8 @@ fn messages_arrive_while_the_state_directory_hangs() {
     let config = Config { epoch: 1_700_000_000_000, id: 7, ..Config::new("n", own) };
     node.init(&config, [1; 32], 1, now).expect("a valid configuration");
     let mut messages = Box::new(Messages::EMPTY);
-    let mut orders = KeyOrders::new(Some(source), hang, Token(0));
-    orders.start(directory, &mut node, &mut messages);
+    let mut orders = KeyOrders::new(true, hang, Token(0));
+    orders.start(None, directory, &mut node, &mut messages);
     node.start_messages(&mut messages.core);
     let mut run = |now, node: &mut Node<4>, messages: &mut Messages| {
         let mut both = node.with_messages(&mut messages.core);
@@ -55,7 +54,7 @@ fn messages_arrive_while_the_state_directory_hangs() {
 
 #[test]
 fn greatest_possible_version_is_neither_reserved_nor_adopted() {
-    let mut orders = KeyOrders::new(None, helper::fork, Token(0));
+    let mut orders = KeyOrders::new(false, helper::fork, Token(0));
     let last = Version(u64::MAX);
     orders.reserve(NOW, last, ANSWER_TIMEOUT);
     orders.adopt(NOW, Choice { version: last, ..Choice::NONE });

@@ -74,7 +74,7 @@ pub(crate) fn without_variables(program: impl AsRef<OsStr>) -> Command {
 
 /// Prepares a command of `program`, a build of midge. Unless the test gives other options, an agent listens on loopback
 /// and asks a nameserver that does not exist. So it reaches no other machine, even if it accepts an option that it
-/// should refuse.
+/// should refuse. It has no key: many tests read its datagrams or its files in `/proc`, which a key hides.
 pub(crate) fn command_of(program: &Path, arguments: &[&str]) -> Command {
     let mut command = short_command_of(program, arguments);
     // The kernel kills the process when the thread that started it ends. So no process stays behind if the test program
@@ -89,7 +89,10 @@ pub(crate) fn command_of(program: &Path, arguments: &[&str]) -> Command {
 pub(super) fn short_command_of(program: &Path, arguments: &[&str]) -> Command {
     let mut command = without_variables(program);
     command.args(arguments).stdin(Stdio::null());
-    command.env("MIDGE_BIND", "127.0.0.1:0").env("MIDGE_DNS", "127.0.0.1:9");
+    command
+        .env("MIDGE_BIND", "127.0.0.1:0")
+        .env("MIDGE_DNS", "127.0.0.1:9")
+        .env("MIDGE_SEAL", "off");
     // If this variable says that stderr is the journal of systemd, an agent writes its lines in another form.
     command.env_remove("JOURNAL_STREAM");
     // Each process has its own process group. A shared group can become orphaned when one of its processes ends. The

@@ -1,5 +1,5 @@
 //! Draws a chart of what was measured in the largest clusters. Each panel shows one value, such as the resident memory,
-//! with a bar for each program. midge has two bars: without and with a leader. The chart is narrow, and has colours for
+//! with a bar for each program. midge and serf have several bars. The chart is narrow, and has colours for
 //! light and dark pages.
 
 use std::fmt::Write as _;
@@ -74,7 +74,7 @@ fn bar(body: &mut String, y: f64, figures: &Figures, part: f64, number: &str) {
     let width = (part * (WIDTH - NAME_WIDTH - NUMBER_WIDTH)).max(1.0);
     let baseline = y + BAR_HEIGHT - 5.0;
     // The program's name is also the class of the bar. In CSS, `midge with a leader` is four classes, one of them
-    // `midge`. So both bars of midge have the same colour.
+    // `midge`. So all bars of midge have the same colour.
     let _ = writeln!(
         body,
         "<text x=\"0\" y=\"{baseline}\">{0}</text><rect class=\"{0}\" x=\"{NAME_WIDTH}\" y=\"{y}\" \

@@ -8,7 +8,7 @@ use std::time::Duration;
 use netlab::Kind;
 use netlab::document::{self, median};
 
-use crate::{DEADLINE, Figures, VOTERS, chart};
+use crate::{DEADLINE, Figures, MIDGE_SEALED, SERF_ENCRYPTED, VOTERS, chart};
 
 /// The size of the clusters in the README and the chart.
 pub(crate) const SHOWN_NODES: usize = 30;
@@ -83,6 +83,22 @@ fn find<'a>(all: &'a [Figures], kind: &str, nodes: usize) -> &'a Figures {
     let mut found =
         all.iter().filter(|figures| figures.contender == kind && figures.nodes == nodes);
     found.next().expect("all kinds are measured at all sizes")
+}
+
+/// Compares the idle traffic with encryption, in a line for each size. The target is at most half of that of serf.
+pub(crate) fn sealed_traffic(all: &[Figures]) -> String {
+    let mut text = String::new();
+    for figures in all.iter().filter(|figures| figures.contender == MIDGE_SEALED) {
+        let (nodes, midge) = (figures.nodes, figures.idle.bytes);
+        let serf = find(all, SERF_ENCRYPTED, nodes).idle.bytes;
+        let verdict = if midge <= serf / 2.0 { "met" } else { "missed" };
+        let _ = writeln!(
+            text,
+            "{verdict} at N = {nodes}: sent with encryption: {midge:.0} B/s, {:.0}% of the {serf:.0} B/s of serf",
+            100.0 * midge / serf
+        );
+    }
+    text
 }
 
 /// Returns a line for each target of docs/numbers.md that these figures miss.

@@ -148,6 +148,7 @@ impl<'a> Machine<'a> {
     pub(super) fn start(&mut self) -> io::Result<()> {
         let own = self.address();
         let mut agent = self.midge("agent");
+        agent.env("MIDGE_KEY", "5e".repeat(32));
         agent.args(["--log=debug", "--eligible-after=1000", "--bind", &own.to_string()]);
         agent.args(["--name", &format!("node{}", own.octets()[3])]);
         agent.arg("--state-dir").arg(self.disk());
