@@ -283,26 +283,6 @@ pub(crate) unsafe fn close_files(first: RawFd, kept: &[RawFd]) {
     }
 }
 
-/// mmap(2). Replaces the function of the C library, which also handles threads and would add 200 bytes.
-///
-/// # Safety
-/// As for the system call.
-#[cfg(all(target_env = "musl", target_pointer_width = "64"))]
-#[unsafe(no_mangle)]
-unsafe extern "C" fn mmap(
-    address: *mut libc::c_void,
-    bytes: usize,
-    protection: i32,
-    flags: i32,
-    fd: i32,
-    offset: libc::off_t,
-) -> *mut libc::c_void {
-    // SAFETY: the caller promises it. An error is -1, as `MAP_FAILED` is.
-    let place =
-        unsafe { libc::syscall(libc::SYS_mmap, address, bytes, protection, flags, fd, offset) };
-    core::ptr::with_exposed_provenance_mut(place as usize)
-}
-
 /// Ends the process at once, without dropping anything.
 pub(crate) fn exit(status: i32) -> ! {
     // SAFETY: the argument of this system call is a number; nothing is run in the process after it.

@@ -3,6 +3,7 @@
 mod awaiting;
 mod claim_store;
 mod jobs;
+mod symbols;
 
 use std::error::Error;
 use std::future::{Future, IntoFuture};
