@@ -74,7 +74,7 @@ pub(crate) enum Answer {
     Complete,
     /// The nameserver has cut the answer, because it is too long. Addresses may be missing.
     Truncated,
-    /// The nameserver has found no answer because of an error, or refuses to answer.
+    /// The nameserver has found no answer because of an error, refuses to answer, or only refers to others.
     Failure,
     /// The nameserver cannot read the query, perhaps because of its EDNS record.
     QueryNotUnderstood,
@@ -108,6 +108,11 @@ pub(crate) fn read_answer(message: &[u8], asked: &Question, found: &mut Addresse
         _ => return Answer::Failure,
     }
     let is_truncated = head[2] & 2 != 0;
+    // A referral: no records, from a nameserver that neither owns the name (AA) nor asks others (RA). glibc also wants
+    // no additional record, but EDNS adds one.
+    if head[6..8] == [0, 0] && head[2] & 4 == 0 && head[3] & 0x80 == 0 && !is_truncated {
+        return Answer::Failure;
+    }
     let known = found.len();
     let mut at = asked.len;
     for _ in 0..read_u16(message, 6).unwrap_or(0) {

@@ -160,6 +160,45 @@ fn asked_servers(sent: &[(Address, Vec<u8>)]) -> Vec<u8> {
     sent.iter().map(|(to, _)| to.octets()[15]).collect()
 }
 
+#[test]
+fn next_server_is_asked_after_an_answer_that_says_nothing_about_the_name() {
+    let (authoritative, recursive, truncated) = (0x400, 0x80, 0x200);
+    for (what, flags, additional, asks_next) in [
+        ("a referral", 0, false, true),
+        ("a referral with an additional record", 0, true, true),
+        ("SERVFAIL", recursive | 2, false, true),
+        ("NOTIMP", recursive | 4, false, true),
+        ("REFUSED", 5, false, true),
+        ("no address, says the owner", authoritative, false, false),
+        ("no address, says a resolver", recursive, false, false),
+        ("no such name", 3, false, false),
+        ("ask again over TCP", truncated, false, false),
+    ] {
+        let mut world = World::new("nameserver 10.0.0.54");
+        world.start("seed.example");
+        let mut asked_next = false;
+        // NOTIMP takes three rounds: the first server gets the queries again without EDNS.
+        for _ in 0..3 {
+            for query in world.queries() {
+                if query.0 != SERVER {
+                    asked_next = true;
+                    world.answer(&query, 0, &[7]);
+                    continue;
+                }
+                let mut message = World::message(&query.1, 0, &[]);
+                message[2..4].copy_from_slice(&u16::to_be_bytes(0x8100 | flags));
+                if additional {
+                    message[11] = 1;
+                    message.extend(record(b"\0", 41, &[]));
+                }
+                world.resolver.handle_datagram(world.now, SERVER, &message);
+            }
+        }
+        assert_eq!(asked_next, asks_next, "{what}");
+        assert_eq!(world.done() == Some((Outcome::Whole, vec![7, 7])), asks_next, "{what}");
+    }
+}
+
 /// The first nameserver may be the only one that knows a company's names.
 #[test]
 fn name_exists_if_the_first_server_knows_it() {
