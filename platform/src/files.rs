@@ -105,7 +105,23 @@ pub(crate) fn replace(
     write_all(file.as_fd(), content)?;
     fsync(&file)?;
     renameat(directory, new_name, directory, name)?;
-    fsync(directory)
+    sync_directory(directory)
+}
+
+/// Waits until the names in a directory are on the disk, and its own name, too. The directory may be new, and a power
+/// cut would then take it away with all its files. The agent does not do this right after mkdir(2), because only its
+/// helpers may wait for a disk.
+///
+/// # Errors
+/// Those of fsync(2).
+pub(crate) fn sync_directory(directory: BorrowedFd<'_>) -> Result<(), Errno> {
+    fsync(directory)?;
+    let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
+    match openat(directory, c"..", flags, Mode::empty()).and_then(fsync) {
+        // The parent is closed to this user, or cannot be written. So somebody else has made the directory.
+        Err(Errno::EACCES | Errno::EPERM | Errno::EROFS | Errno::EINVAL) => Ok(()),
+        synced => synced,
+    }
 }
 
 /// Locks an open file or directory; does not wait.

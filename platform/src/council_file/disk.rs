@@ -9,7 +9,7 @@ use nix::sys::stat::{Mode, fstat};
 use nix::unistd::{UnlinkatFlags, Whence, fdatasync, fsync, lseek, unlinkat};
 
 use super::slot::{Refusal, SLOT_BYTES, Slot, is_valid, sequence};
-use crate::files::{lock, read_bytes};
+use crate::files::{lock, read_bytes, sync_directory};
 use crate::os;
 use crate::socket::Socket;
 
@@ -231,7 +231,7 @@ impl Disk for Files<'_> {
     }
 
     fn sync_directory(&mut self) -> Result<(), Errno> {
-        fsync(self.directory)
+        sync_directory(self.directory)
     }
 }
 

@@ -1,14 +1,23 @@
 /* Makes a disk slow: while the file $SLOW_DISK exists, each sync takes 2 s longer. While the file $STALLED_DISK exists,
- * each sync hangs, and then fails. */
+ * each sync hangs, and then fails. If the file $SYNCED exists, it gets a line with the path of what is synced. */
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 static int exists(const char *variable) {
     const char *path = getenv(variable);
     return path && access(path, F_OK) == 0;
+}
+
+static void note(int file) {
+    char link[64], path[4096] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    FILE *list = fopen(getenv("SYNCED"), "a");
+    if (readlink(link, path, sizeof path - 1) > 0) fprintf(list, "%s\n", path);
+    fclose(list);
 }
 
 static int slow(const char *name, int file) {
@@ -21,6 +30,8 @@ static int slow(const char *name, int file) {
     }
     if (exists("SLOW_DISK"))
         sleep(2);
+    if (exists("SYNCED"))
+        note(file);
     return next(file);
 }
 

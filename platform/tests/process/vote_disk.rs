@@ -63,6 +63,20 @@ fn new_node_with_a_stalled_disk_is_never_ready() {
     });
 }
 
+/// Otherwise a power cut could take the new directory away, and the vote in it.
+#[test]
+fn new_state_directory_is_synced_in_its_parent_before_the_node_leads() {
+    let disk = SlowDisk::new();
+    fs::write(disk.0.path("synced"), "").unwrap();
+    let council = Council::found_by(disk.voter(&["--state-dir=STATE", "--bootstrap"]), []);
+    council.leader_after(0);
+    let synced = fs::read_to_string(disk.0.path("synced")).unwrap();
+    let state = council.state(0).canonicalize().unwrap();
+    for directory in state.ancestors().take(2) {
+        assert!(synced.lines().any(|line| Path::new(line) == directory), "{synced}");
+    }
+}
+
 /// Starts three voters with these disks, and waits until any two of them can elect a leader.
 fn found_on([first, others @ ..]: [&SlowDisk; 3]) -> Council {
     let founder = first.voter(&["--state-dir=STATE", "--bootstrap"]);
@@ -105,6 +119,7 @@ impl SlowDisk {
                 ("LD_PRELOAD", path("slow_disk.so")),
                 ("SLOW_DISK", path("slow")),
                 ("STALLED_DISK", path("stalled")),
+                ("SYNCED", path("synced")),
             ],
             ..voter(more)
         }
