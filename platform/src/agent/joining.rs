@@ -79,9 +79,8 @@ impl<'s> Joining<'s> {
         let mut random = [0; 8];
         fill_random(&mut random)?;
         seeds.set_random(u64::from_ne_bytes(random));
-        let (cluster, keeps_vote) = (settings.member.cluster, settings.council.keeps_vote);
-        let state =
-            settings.state_dir.map(|path| StateDir::open(path, cluster, keeps_vote, start_helper));
+        let cluster = settings.member.cluster;
+        let state = settings.state_dir.map(|path| StateDir::open(path, cluster, start_helper));
         let state = state.transpose()?;
         if let Some(state) = &state {
             seeds.set_addresses(Source::Peers, &state.peers);

@@ -1,7 +1,7 @@
 //! The state directory (`--state-dir`) and its file `peers`. The file lists members of the cluster, and the agent uses
 //! them as seeds at its next start. The node's vote is in another file, `council`.
 //!
-//! A state directory belongs to one cluster, one machine, and one agent at a time. `docs/decisions/agent.md` says why.
+//! A state directory belongs to one cluster, and to one agent at a time. `docs/decisions/agent.md` says why.
 
 use core::fmt::{self, Write as _};
 use std::ffi::CStr;
@@ -26,12 +26,11 @@ use crate::logger::say;
 use crate::os::{Reason, retry_while_taken};
 use crate::poll::{Poll, Token};
 use crate::socket::Socket;
-use crate::text::parse_hex;
 
 /// The most members that the file lists.
 const PEERS: usize = 16;
 
-/// The greatest length of the file, in bytes. After its first three lines, it has a line of at most 48 bytes for each
+/// The greatest length of the file, in bytes. After its first two lines, it has a line of at most 48 bytes for each
 /// member.
 const FILE_BYTES: usize = 1_024;
 
@@ -102,37 +101,26 @@ impl fmt::Display for Unusable {
     }
 }
 
-/// The directory belongs to another cluster or machine, or its file `peers` is from another program.
+/// The directory belongs to another cluster, or its file `peers` is from another program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OtherOwner {
     Cluster,
-    Machine,
     Program,
 }
 
 impl fmt::Display for OtherOwner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Program => {
-                return write!(
-                    f,
-                    "its file `peers` is not from midge, or is damaged, and midge would overwrite it. {PEERS_REMEDY}. \
-                     {OTHER_DIRECTORY}"
-                );
-            }
-            Self::Cluster => {
+        match self {
+            Self::Program => write!(
+                f,
+                "its file `peers` is not from midge, or is damaged, and midge would overwrite it. {PEERS_REMEDY}. \
+                 {OTHER_DIRECTORY}"
+            ),
+            Self::Cluster => f.write_str(
                 "it belongs to another cluster; check --cluster, and give each cluster a directory of its own. If \
-                 both are right, its file `peers` is damaged: remove this file, and the node keeps its vote"
-            }
-            Self::Machine => {
-                "it belongs to another machine. If the directory has only moved, or this machine has a new id, give \
-                 --keep-vote; but then no agent may ever use a copy of the directory. If the disk was cloned, remove the \
-                 file `peers`: the agent then starts a new node of the same cluster, without a vote. If \
-                 that was the only voter, or most voters lose their votes, there is no leader until you run `midge \
-                 recover --force`, which no midge-mini can do. For another cluster, the agent needs an empty directory. \
-                 If none of this has happened, `peers` is damaged: remove it, and the node keeps its vote"
-            }
-        })
+                 both are right, its file `peers` is damaged: remove this file, and the node keeps its vote",
+            ),
+        }
     }
 }
 
@@ -165,7 +153,6 @@ impl StateDir {
         path: &'static str,
         [directory, lock]: [OwnedFd; 2],
         cluster: &'static str,
-        machine: u32,
         start_helper: helper::Start,
     ) -> Self {
         Self {
@@ -173,7 +160,7 @@ impl StateDir {
             directory,
             _lock: lock,
             cluster,
-            machine,
+            machine: machine(),
             peers: Vec::new(),
             start_helper,
             helper: None,
@@ -184,8 +171,7 @@ impl StateDir {
         }
     }
 
-    /// Opens the directory, or creates it, and reads the file `peers`. With `may_move` (`--keep-vote`), the directory
-    /// may come from another machine.
+    /// Opens the directory, or creates it, and reads the file `peers`.
     ///
     /// # Errors
     /// The system refuses a step, or the directory is not for this agent.
@@ -193,12 +179,11 @@ impl StateDir {
     pub(super) fn open(
         path: &'static str,
         cluster: &'static str,
-        may_move: bool,
         start_helper: helper::Start,
     ) -> Result<Self, StartError> {
         let refuse = |why| StartError::StateDir(path, why);
         let opened = open_locked(path).map_err(refuse)?;
-        let mut state = Self::new(path, opened, cluster, machine(), start_helper);
+        let mut state = Self::new(path, opened, cluster, start_helper);
         let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK | OFlag::O_NOFOLLOW;
         let mut space = [0; FILE_BYTES];
         let text = match openat(&state.directory, NAME, flags, Mode::empty()) {
@@ -207,10 +192,8 @@ impl StateDir {
             Err(error) => Err(error),
         };
         let text = text.map_err(|error| refuse(Unusable::Peers(error)))?;
-        match state.read(text) {
-            Some(OtherOwner::Machine) if may_move => {}
-            Some(other) => return Err(refuse(Unusable::Other(other))),
-            None => {}
+        if let Some(other) = state.read(text) {
+            return Err(refuse(Unusable::Other(other)));
         }
         state.written = checksum(text);
         Ok(state)
@@ -221,7 +204,6 @@ impl StateDir {
     /// valid, because a new directory has no file yet.
     fn read(&mut self, text: &[u8]) -> Option<OtherOwner> {
         let mut other = (!text.is_empty()).then_some(OtherOwner::Program);
-        let mut is_of_other_machine = false;
         each_line(text, &mut |number, mut line| {
             let word = next_word(&mut line);
             let value = next_word(&mut line);
@@ -230,11 +212,8 @@ impl StateDir {
                     other = other.filter(|other| *other != OtherOwner::Program);
                 }
                 "cluster" => other = Some(OtherOwner::Cluster),
-                "machine" => {
-                    let machine = parse_hex(value).unwrap_or(0) as u32;
-                    is_of_other_machine =
-                        ![machine, self.machine].contains(&0) && machine != self.machine;
-                }
+                // The files of 0.1 have this line.
+                "machine" => {}
                 _ => match parse_address(word, DEFAULT_PORT) {
                     Ok(peer) if value.is_empty() && peer.is_usable() => {
                         // midge never writes more than `PEERS` members.
@@ -250,7 +229,7 @@ impl StateDir {
                 },
             }
         });
-        other.or(is_of_other_machine.then_some(OtherOwner::Machine))
+        other
     }
 
     pub(super) fn parts(&self) -> Parts<'_> {
@@ -289,7 +268,6 @@ impl StateDir {
         let mut text = TextBuffer::new(&mut space);
         // Writing to a text buffer cannot fail, and the longest file fits.
         let _ = writeln!(text, "# of midge: members last seen alive\ncluster {}", self.cluster);
-        let _ = writeln!(text, "machine {:x}", self.machine);
         for peer in &self.peers {
             let _ = writeln!(text, "{peer}");
         }
@@ -414,7 +392,7 @@ mod tests {
     fn state() -> StateDir {
         let directory = open(c"/", OFlag::O_RDONLY, Mode::empty()).unwrap();
         let lock = directory.try_clone().unwrap();
-        StateDir::new("/state", [directory, lock], "default", 7, helper::fork)
+        StateDir::new("/state", [directory, lock], "default", helper::fork)
     }
 
     #[test]
@@ -428,25 +406,18 @@ mod tests {
     }
 
     #[test]
-    fn directory_of_another_cluster_machine_or_program_is_refused() {
+    fn directory_of_another_cluster_or_program_is_refused() {
         for (text, other) in [
             (&b"cluster other\n"[..], OtherOwner::Cluster),
-            (b"cluster default\nmachine 8\n", OtherOwner::Machine),
             (b"machine 8\ncluster other\n", OtherOwner::Cluster),
             (b"cluster\n", OtherOwner::Cluster),
-            (b"machine 8\ncluster default\n", OtherOwner::Machine),
             (b"machine 8\n", OtherOwner::Program),
             (b"alice\nbob secret\n", OtherOwner::Program),
             (b"machine 7\n10.0.0.2:6434\n", OtherOwner::Program),
         ] {
             assert_eq!(state().read(text), Some(other));
         }
-        // The checksum 0 stands for a machine without an id, and matches every machine.
-        assert_eq!(state().read(b"cluster default\nmachine 0\nmachine\n"), None);
         assert_eq!(state().read(b""), None);
-        let mut unknown = state();
-        unknown.machine = 0;
-        assert_eq!(unknown.read(b"cluster default\nmachine 8\n"), None);
     }
 
     #[test]
@@ -455,7 +426,6 @@ mod tests {
         let mut text = TextBuffer::new(&mut space);
         let longest = Address::v6([0x2a; 16], 65_535);
         let _ = writeln!(text, "# of midge: members last seen alive\ncluster {}", "c".repeat(32));
-        let _ = writeln!(text, "machine {:x}", u32::MAX);
         for _ in 0..PEERS {
             let _ = writeln!(text, "{longest}");
         }

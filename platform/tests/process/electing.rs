@@ -1,7 +1,7 @@
 //! Agents that elect a leader. Their logs show whether two of them claimed to lead at the same time.
 
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -148,14 +148,7 @@ impl Council {
 
     /// Changes both slots in the file `council` of an agent that does not run, and corrects their checksums.
     pub(crate) fn edit_slots(&self, agent: usize, edit: impl Fn(&mut [u8])) {
-        let file = self.state(agent).join("council");
-        let mut bytes = std::fs::read(&file).unwrap();
-        for start in [0, 4_096] {
-            let (content, sum) = bytes[start..start + 1_024].split_at_mut(1_020);
-            edit(content);
-            sum.copy_from_slice(&midge::wire::crc_32c(content).to_le_bytes());
-        }
-        std::fs::write(&file, bytes).unwrap();
+        edit_slots(&self.state(agent), edit);
     }
 
     /// Waits until every agent has logged this number of voters.
@@ -333,4 +326,16 @@ impl Council {
             panic!("two leaders, or a token that did not rise: {conflict}\n{claims:#?}");
         }
     }
+}
+
+/// Changes both slots of the file `council` in a state directory, and mends their checksums.
+pub(crate) fn edit_slots(state: &Path, edit: impl Fn(&mut [u8])) {
+    let file = state.join("council");
+    let mut bytes = std::fs::read(&file).unwrap();
+    for start in [0, 4_096] {
+        let (content, sum) = bytes[start..start + 1_024].split_at_mut(1_020);
+        edit(content);
+        sum.copy_from_slice(&midge::wire::crc_32c(content).to_le_bytes());
+    }
+    std::fs::write(&file, bytes).unwrap();
 }

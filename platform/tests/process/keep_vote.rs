@@ -32,10 +32,9 @@ fn agent_with_the_state_directory_of_another_machine_keeps_its_vote() {
     let mut council = Council::found(1, KEEP);
     let last = council.leader_after(0);
     council.agents[0].crash();
-    // The test makes the files `council` and `peers` look as if they came from another machine. In a slot, a checksum
-    // of the machine's id begins at byte 12.
+    // The test makes the file `council` look as if it came from another machine. In a slot, a checksum of the machine's
+    // id begins at byte 12.
     council.edit_slots(0, |slot| slot[12] ^= 1);
-    fs::write(council.state(0).join("peers"), "cluster test\nmachine 1234\n").unwrap();
     council.restart(&[0]);
     council.agents[0].wait_for_log(&["keeps its vote: the file `council` is from another machine"]);
     council.leader_after(last.token);
@@ -52,6 +51,23 @@ fn agent_without_the_option_has_no_vote_with_the_record_of_another_machine() {
     council.agents[0].wait_for_log(&["from another machine", "--keep-vote"]);
     council.agents[0].wait_for_uptime(3_000);
     assert_eq!(council.claims().last().unwrap().token, last.token);
+}
+
+/// The line `machine` is in the files of 0.1.
+#[test]
+fn agent_on_a_cloned_disk_joins_as_a_new_node() {
+    let mut council = Council::found(3, &["--state-dir=STATE"]);
+    let id = |council: &Council| council.agents[2].get("/v1/status").unwrap()["id"].clone();
+    let before = id(&council);
+    council.agents[2].crash();
+    council.edit_slots(2, |slot| slot[12] ^= 1);
+    let peers = format!("cluster test\nmachine 1234\n{}\n", council.agents[0].addr());
+    fs::write(council.state(2).join("peers"), peers).unwrap();
+    council.restart(&[2]);
+    council.agents[2].wait_for_log(&["from another machine"]);
+    council.agents[2].wait_for_state(council.agents[0].addr(), "alive");
+    assert_ne!(id(&council), before);
+    council.check_claims();
 }
 
 #[test]

@@ -18,7 +18,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::claims::{claims, conflict};
-use crate::electing::{Council, hosts, voter};
+use crate::electing::{Council, edit_slots, hosts, voter};
 use crate::harness::{
     Agent, Directory, Options, PERIOD_MS, Running, command_of, eventually, midge, stderr, stdout,
 };
@@ -251,14 +251,12 @@ fn mini_with_keep_vote_is_the_same_voter_after_the_machine_id_has_changed() {
     let mut mini = Mini::start(&council, &[]);
     council.wait_for_voters(3);
     let before = eventually("three vote", || voters(&council));
-    let file = mini.path("state").join("peers");
-    let text = eventually("the mini stores its machine id", || {
-        let text = fs::read_to_string(&file).unwrap_or_default();
-        if text.contains("machine ") { Ok(text) } else { Err(text) }
+    eventually("the mini stores its vote", || {
+        fs::metadata(mini.path("state").join("council")).map_err(|error| error.to_string())
     });
     mini.process = None;
-    let machine = text.lines().find(|line| line.starts_with("machine ")).expect("a machine");
-    fs::write(&file, text.replace(machine, "machine 1234")).expect("a disk with room");
+    // In a slot, a checksum of the machine's id begins at byte 12.
+    edit_slots(&mini.path("state"), |slot| slot[12] ^= 1);
     mini.options.push("--keep-vote".into());
     mini.start_again();
     mini.wait_for(&["valid        unknown"]);

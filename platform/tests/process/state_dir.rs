@@ -1,5 +1,5 @@
 //! Tests of `--state-dir`. The directory remembers members, through which an agent joins again after a restart. Each
-//! directory belongs to one cluster, one machine and one agent.
+//! directory belongs to one cluster and one agent.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::PermissionsExt;
@@ -75,12 +75,12 @@ fn last_known_members_are_seeds() {
     agent.wait_for_log(&["warn state_dir=", " line=2 note=\"ignored\""]);
     wait_for_one_view(&[&seed, &agent]);
     wait_for_seeds(&agent, &[&seed]);
-    // The agent writes the file again, and adds a line about its machine. Only its owner can read the file.
+    // The agent writes the file again, without the wrong line. Only its owner can read the file.
     assert_eq!(wait_for_peers(&state, 1), [seed.addr()]);
     let file = state.join("peers");
     eventually("the file is written again", || {
         let text = fs::read_to_string(&file).unwrap();
-        if text.contains("cluster test\nmachine ") { Ok(()) } else { Err(text) }
+        if text.contains("garbage") { Err(text) } else { Ok(()) }
     });
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
     assert!(!state.join("peers.new").exists());
@@ -99,7 +99,7 @@ fn agent_without_a_state_directory_logs_that_it_has_none() {
 }
 
 #[test]
-fn directory_of_another_cluster_machine_or_agent_is_refused() {
+fn directory_of_another_cluster_or_agent_is_refused() {
     let directory = Directory::new();
     let state = directory.path("state");
     let agent = Agent::start(&with_state_dir(&state));
@@ -112,22 +112,6 @@ fn directory_of_another_cluster_machine_or_agent_is_refused() {
         &["--cluster=other"],
         &["it belongs to another cluster", "a directory of its own"],
     );
-    let file = state.join("peers");
-    let text = fs::read_to_string(&file).unwrap();
-    let machine = text.lines().find_map(|line| line.strip_prefix("machine ")).expect("a machine");
-    // The line `machine` has a checksum of the machine's id, or 0 if the machine has no id. A machine without an id
-    // accepts the directory of any machine, so it cannot run the next check.
-    let has_id = fs::read("/etc/machine-id").is_ok_and(|id| id.len() >= 32);
-    assert_eq!(machine != "0", has_id);
-    if has_id {
-        fs::write(&file, text.replace(machine, "1234")).unwrap();
-        refused(
-            &state,
-            &["--cluster=test"],
-            &["another machine", "cloned", "remove the file", "without a vote"],
-        );
-        fs::remove_file(&file).unwrap();
-    }
     Agent::start(&with_state_dir(&state));
 }
 

@@ -141,8 +141,7 @@ impl<'s> Mini<'s> {
         let signals = need_system("handle signals", Signals::new(&poll, SIGNALS));
         let (udp, bound) = need(Udp::bind(settings, &poll, UDP));
         let cluster = settings.member.cluster;
-        let keeps_vote = settings.council.keeps_vote;
-        let open = |path| need(StateDir::open(path, cluster, keeps_vote, helper::fork));
+        let open = |path| need(StateDir::open(path, cluster, helper::fork));
         let state = settings.state_dir.map(open);
         let mut seeds = known_addresses(options, state.as_ref());
         let state_dir = state.as_ref().map(StateDir::parts);
