@@ -65,7 +65,7 @@ pub(super) fn accepts(request: &Request<'_>, name: &[u8]) -> bool {
 }
 
 /// Checks that each argument has one of the `known` names, and a value. If not, writes the error and returns `false`.
-/// Otherwise a misspelt name, or an unset variable in a script, would silently choose the default: for `tag`, everybody.
+/// Otherwise a misspelt name, or an unset variable in a script, would choose the default: for `tag`, everybody.
 pub(super) fn accept_arguments(
     request: &Request<'_>,
     known: &str,
