@@ -25,7 +25,7 @@ pub enum StartError {
     Network(String),
     /// Another agent uses the state directory, maybe one in this process.
     StateDirInUse(String),
-    /// The state directory belongs to another cluster, machine or program, or cannot be used.
+    /// The state directory belongs to another cluster or program, or cannot be used.
     StateDir(String),
     /// The socket for `midge status` and other clients cannot be made.
     Api(String),
