@@ -1,6 +1,6 @@
 //! Short stories, for coincidences that random walks seldom meet. Machine 0 leads at the start of each.
 
-use midge::council::{Constants, Kernel, Role, Rule, Rules};
+use midge::council::{Constants, Kernel, Role, Rule, Rules, Term};
 
 use crate::cluster::{Cluster, Sent};
 use crate::walk::with_spans;
@@ -302,4 +302,18 @@ fn leader_waits_for_the_first_answers_of_new_voters() {
     it.act(0, Kernel::handle_timeout);
     it.run(0);
     assert_eq!(it.leader(), Some(0));
+}
+
+#[test]
+fn wall_clock_gives_the_term_only_if_no_commit_was_seen_since_the_start() {
+    let by_clock = Term::at_unix_secs(1_700_000_000);
+    for restarts in [false, true] {
+        let mut it = Cluster::with(1_000, 1_000, Rules::ALL);
+        if restarts {
+            it.restart(1);
+        }
+        it.machines[1].kernel.set_clock_term(by_clock);
+        let it = it.depose();
+        assert_eq!(it.machines[1].kernel.record().term == by_clock, restarts);
+    }
 }

@@ -264,7 +264,7 @@ impl<const N: usize> Pair<N> {
             .map(|row| row.protocol)
             .min()
             .expect("the node's own row is live")
-            .min(crate::limits::PROTOCOLS as u8);
+            .min(PROTOCOLS as u8);
         assert_eq!(table.protocol(), protocol);
         assert_eq!(table.digest(), digests.iter().fold(0, |sum: u32, d| sum.wrapping_add(*d)));
         assert_eq!(table.rows_from(0).count(), model.rows().count());
