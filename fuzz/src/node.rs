@@ -511,7 +511,8 @@ impl<'p> World<'p> {
                     self.exchange();
                 }
                 0xf4 => {
-                    self.entry = (input.byte() % 8 != 0).then(|| self.inventor(input).entry());
+                    self.entry =
+                        (!input.byte().is_multiple_of(8)).then(|| self.inventor(input).entry());
                 }
                 0xf3 => {
                     let record = self.inventor(input).record();
