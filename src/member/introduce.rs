@@ -19,8 +19,8 @@ use crate::reject::Reject;
 use crate::seal::{Seal, Sealing};
 use crate::time::Duration;
 use crate::wire::{
-    Challenge, Details, Form, Header, Hello, LONG_DETAILS_PROTOCOL, LongDetails, Refusal, Refused,
-    Token,
+    Challenge, Condition, Details, Form, Header, Hello, LONG_DETAILS_PROTOCOL, LongDetails,
+    Refusal, Refused, Token,
 };
 
 /// The sender of a datagram.
@@ -311,7 +311,9 @@ impl<const N: usize> Swim<N> {
         let changed = !has_texts && !is_cut;
         let is_news = !row.flags.has(Flags::DETAILS_KNOWN) || row.id != details.id;
         row.flags.set(Flags::DETAILS_KNOWN);
-        row.life = Some(details.life);
+        if row.life.replace(details.life) != Some(details.life) {
+            row.condition = Condition::NONE;
+        }
         row.id = details.id;
         let address = row.address;
         if is_news {

@@ -299,12 +299,6 @@ impl<const N: usize> Swim<N> {
         self.table.pin(Some(slot));
         self.record_session(slot, sender);
         self.receive_header(slot, header);
-        // A datagram from before the goodbye may arrive after it. A node that has restarted sends its details.
-        let is_news =
-            datagram.condition.is_going() || datagram.has(kind::DETAILS) || sender.hello.is_some();
-        if is_news && header.incarnation >= self.row(slot).incarnation {
-            self.row_mut(slot).condition = datagram.condition;
-        }
         if !datagram.is_request() {
             self.row_mut(slot).session.unanswered_since = None;
         }
@@ -313,6 +307,10 @@ impl<const N: usize> Swim<N> {
         }
         for section in datagram.sections() {
             self.receive_section(slot, sender.address, header, &section);
+        }
+        // A goodbye holds for the rest of the member's life: an earlier datagram may arrive after it.
+        if datagram.condition.is_going() && header.incarnation >= self.row(slot).incarnation {
+            self.row_mut(slot).condition = datagram.condition;
         }
         // `receive_hello` has already answered a hello that wants details.
         let wants_details = header.wants_details && sender.hello.is_none();
