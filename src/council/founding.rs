@@ -274,7 +274,7 @@ impl Founding {
         };
         let is_answered = core::mem::take(&mut self.has_answer) || !swim.has_live_peers();
         self.round_at = now.mono + round;
-        self.asks_left = if self.list.is_empty() { ASKED } else { self.list.len() };
+        self.asks_left = if self.is_alone() { ASKED } else { self.list.len() };
 
         let has_seeds = !self.list.is_empty() || !swim.seeds().is_empty();
         let has_waited = swim.uptime(now.mono) >= swim.period().times(PERIODS_TO_BE_FOUND);
@@ -328,13 +328,13 @@ impl Founding {
         }
         let peers = swim.peer_count();
         let founder = if self.rounds > 0 { kernel.me().id } else { NOBODY };
-        if self.list.is_empty() {
+        if self.is_alone() {
             self.asks_left = if founder == NOBODY { 0 } else { self.asks_left.min(peers) };
         }
         while self.asks_left > 0 && self.is_active(kernel) {
             self.asks_left -= 1;
             self.turn = self.turn.wrapping_add(1);
-            let to = match self.list.get(self.asks_left) {
+            let to = match self.list.get(self.asks_left).filter(|_| !self.is_alone()) {
                 Some((address, _)) => swim.member(*address).filter(|it| it.is_live() && !it.own),
                 None => swim.live_peer(self.turn % peers),
             };
@@ -344,6 +344,11 @@ impl Founding {
         }
         self.asks_left = 0;
         None
+    }
+
+    /// Whether no other founder is listed. The answers that a founding needs then come from any members.
+    fn is_alone(&self) -> bool {
+        self.list.len() <= 1
     }
 
     fn lowest(&self, now: Instant) -> Option<u64> {

@@ -129,6 +129,18 @@ fn listed_founders_found_one_council() {
     council.check_claims();
 }
 
+#[test]
+fn only_listed_founder_founds_although_a_member_has_joined_it() {
+    let hosts = hosts(2);
+    let list = format!("--bootstrap-members={}", hosts[0]);
+    let mut options = voters_at(&hosts[1..], &["--state-dir=STATE"]);
+    let join = format!("--join={}", hosts[1]);
+    options.extend(voters_at(&hosts[..1], &[&list, &join, "--state-dir=STATE"]));
+    let council = Council::start(options);
+    council.leader_after(0);
+    council.check_claims();
+}
+
 /// Starts agents on the first three of six hosts. Their list of founders has the names `n0`, `n1` and `n2`. `numbers`
 /// says which hosts the nameserver returns for these names. For example, with `[3, 1, 5, 0, 4, 2]`, it returns hosts 3
 /// and 0 for `n0`, hosts 1 and 4 for `n1`, and hosts 5 and 2 for `n2`.
