@@ -136,8 +136,11 @@ pub(crate) fn numbers(all: &[Figures]) -> String {
     let (agree, crash) = (median(&midge.agree), median(&midge.crash));
     let (agree_serf, crashes) = (median(&serf.agree), midge.crash.len());
     let slowest = seconds(midge.crash[crashes - 1]);
+    let [sealed, encrypted] =
+        [MIDGE_SEALED, SERF_ENCRYPTED].map(|kind| find(kind, SHOWN_NODES).idle.bytes);
     let lines = [
-        ("idle", format!("{:.0} / {:.0} B/s", few.idle.bytes_worst(), idle.bytes_worst())),
+        ("idle/sealed", format!("{sealed:.0} B/s, serf {encrypted:.0} B/s")),
+        ("idle/plain", format!("{:.0} / {:.0} B/s", few.idle.bytes_worst(), idle.bytes_worst())),
         ("used/memory", format!("{} KiB, {} of them its own", idle.resident, idle.anonymous)),
         ("used/processor", format!("{:.0} ms per minute, 1/{ratio:.0}", idle.cpu_ms)),
         ("started_at_once", format!("{} s, serf {} s", seconds(agree), seconds(agree_serf))),
