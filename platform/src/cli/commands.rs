@@ -99,7 +99,7 @@ pub(super) static COMMANDS: [Command; 26] = [
         operands: Operands::Zero,
         notes: text!(
             "SIGINT: leave, then stop. SIGTERM: see midge help council. SIGUSR1: log state.\n\n\
-             example: midge agent --join 10.0.0.1,10.0.0.2 --tag zone=eu-1a"
+             example: midge agent --key-file midge.key --join 10.0.0.1 --tag zone=eu-1a"
         ),
         run: agent::run,
     },

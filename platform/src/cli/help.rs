@@ -28,7 +28,7 @@ pub(super) const ABOUT_OPTIONS: Packed = text!(
     "More about a command and its options: midge COMMAND --help\n\
      Every long option can be given in the environment, as MIDGE_<OPTION>.\n\
      Exit status: 0 done, 1 failed, 2 wrong usage, 3 \"no\" (--check), 4 no agent.\n\n\
-     example: midge agent --join 10.0.0.1"
+     example: midge agent --key-file midge.key --join 10.0.0.1"
 );
 
 /// Prints the list of all commands, for `midge help`.
