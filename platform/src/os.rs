@@ -2,7 +2,7 @@
 
 use core::fmt;
 use std::cell::UnsafeCell;
-use std::ffi::{CStr, c_char, c_int};
+use std::ffi::{CStr, c_char};
 use std::os::fd::{AsRawFd, BorrowedFd, IntoRawFd, RawFd};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::{thread, time};
@@ -76,39 +76,6 @@ pub(crate) fn fill_random(buffer: &mut [u8]) -> Result<(), Errno> {
 pub(crate) fn hide_memory() {
     // SAFETY: all arguments of this system call are numbers. It fails only for wrong ones.
     unsafe { libc::prctl(libc::PR_SET_DUMPABLE, 0, 0, 0, 0) };
-}
-
-/// Keeps the program and all other memory of this process in RAM. Then the process goes on even if no disk answers. A
-/// child does not inherit this, and has to call this function itself (mlock(2)).
-///
-/// Without `CAP_IPC_LOCK`, a process may lock at most `RLIMIT_MEMLOCK`: 8 MiB by default, and 64 KiB before Linux 5.16.
-/// 8 MiB are too little for `mlockall`, which includes the static memory. But they are enough for `lock_file`, which
-/// keeps only the program in RAM.
-pub(crate) fn lock_memory() {
-    // With `MCL_ONFAULT` (Linux 4.4), unused pages stay out of memory.
-    // SAFETY: the argument of this system call is a number. The callback keeps no reference.
-    unsafe {
-        libc::syscall(libc::SYS_mlockall, libc::MCL_CURRENT | libc::MCL_ONFAULT);
-        libc::dl_iterate_phdr(Some(lock_file), core::ptr::null_mut());
-    }
-}
-
-/// Locks the memory with the contents of one file: the program or a shared library.
-unsafe extern "C" fn lock_file(
-    file: *mut libc::dl_phdr_info,
-    _: usize,
-    _: *mut libc::c_void,
-) -> c_int {
-    // SAFETY: `dl_iterate_phdr` hands over a valid description. Its headers stay in memory until the file is unloaded.
-    let (start, headers) = unsafe {
-        let file = &*file;
-        (file.dlpi_addr, core::slice::from_raw_parts(file.dlpi_phdr, file.dlpi_phnum.into()))
-    };
-    for part in headers.iter().filter(|part| part.p_type == libc::PT_LOAD) {
-        // SAFETY: all arguments of this system call are numbers.
-        unsafe { libc::syscall(libc::SYS_mlock, start + part.p_vaddr, part.p_filesz) };
-    }
-    0
 }
 
 /// How long a starting agent waits for a port, a socket or a lock that another process has.

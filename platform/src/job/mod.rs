@@ -27,6 +27,7 @@ mod guard;
 mod input;
 mod lease;
 mod lifeline;
+mod memory;
 mod priority;
 mod shared;
 mod signals;

@@ -13,7 +13,7 @@ use super::priority::Priority;
 use super::shared::Shared;
 use super::signals::{FOR_GROUP, Received, Signals};
 use super::tree::{self, Children};
-use super::{ALARM_MARGIN, Certificate, Command, Lease, Loss, Outcome, guard, wait};
+use super::{ALARM_MARGIN, Certificate, Command, Lease, Loss, Outcome, guard, memory, wait};
 use crate::child::{Ended, next_ended, pipe};
 use crate::logger::complain;
 use crate::monotonic::Alarm;
@@ -50,7 +50,7 @@ impl Wrapper {
         Children::open()?;
         tree::become_subreaper();
         let (signals, alarm, shared) = (Signals::new()?, Alarm::new()?, Shared::new()?);
-        os::lock_memory();
+        memory::lock();
         Ok(Self { signals, alarm, shared, priority: Priority::raise() })
     }
 

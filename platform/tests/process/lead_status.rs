@@ -317,33 +317,45 @@ fn shell_runs_a_script_that_names_no_interpreter() {
     }
 }
 
-/// `midge lead` has to end its command even if the disk with the program `midge` does not answer. So both processes of
-/// `midge lead` keep this program in memory.
+/// Prepares `midge lead` with a script, in a process that may lock this many KiB of memory, even if root runs the test.
+fn lead_with_locked_memory(agent: &Agent, kib: u32, script: &str) -> Command {
+    let as_user = if geteuid().is_root() { "setpriv --bounding-set=-ipc_lock" } else { "" };
+    let lead = format!("exec {as_user} \"$MIDGE\" lead --api \"$API\" -- sh -c '{script}'");
+    shell(agent, &format!("ulimit -l {kib} && {lead}"))
+}
+
+/// `midge lead` has to end its command even if no disk answers, neither that with the program nor that with the swap.
+/// So both of its processes keep in memory what they use, within the usual limit.
 #[test]
 fn midge_itself_stays_in_memory_while_the_command_runs() {
-    let limits = std::fs::read_to_string("/proc/self/limits").unwrap();
-    let limit = limits.lines().find_map(|line| line.strip_prefix("Max locked memory")).unwrap();
-    if limit.split_whitespace().next().unwrap().parse().is_ok_and(|bytes: u64| bytes < 8 << 20) {
+    if !without_variables("sh").args(["-c", "ulimit -l 8192"]).status().unwrap().success() {
         return skip("locked-memory");
     }
     let council = council_of_one();
-    let (lead, _lines) = running(&council.agents[0], "echo ready; exec sleep 1000");
-    let program = binary().canonicalize().unwrap();
-    let program = program.to_str().unwrap();
+    let mut lead = lead_with_locked_memory(&council.agents[0], 8192, "echo ready; exec sleep 1000");
+    let (lead, _lines) = start_until_ready(&mut lead);
     for pid in [pid_of(&lead), child_of(pid_of(&lead))] {
         let maps = std::fs::read_to_string(format!("/proc/{pid}/smaps")).unwrap();
+        assert!(maps.contains(binary().canonicalize().unwrap().to_str().unwrap()), "{maps}");
         // Each part of the memory has several lines. The last one is `VmFlags`, where `lo` means locked.
-        let parts = maps.split_inclusive(" \n").filter(|part| part.contains(program));
-        let parts: Vec<_> = parts.collect();
-        assert!(!parts.is_empty(), "{maps}");
-        for part in parts {
-            let flags = part.lines().find_map(|line| line.strip_prefix("VmFlags:")).unwrap();
-            assert!(flags.contains(" lo "), "{part}");
+        for part in maps.split_inclusive(" \n").filter(|part| part.contains("VmFlags: rd")) {
+            let field = |name| part.lines().find_map(|line| line.strip_prefix(name)).unwrap();
+            let (flags, is_file) = (field("VmFlags:"), part.contains('/'));
+            let is_used = is_file || field("Anonymous:").trim() != "0 kB";
+            assert!(flags.contains(" lo ") || !is_used, "{part}");
             // With `lf`, the kernel would lock only the pages that the process has used. Older kernels print `??` for
             // this flag. `Rss` cannot show the difference: it also falls when the kernel splits a large page of a file.
-            assert!(!flags.contains(" lf ") && !flags.contains(" ?? "), "{part}");
+            assert!(!is_file || !flags.contains(" lf ") && !flags.contains(" ?? "), "{part}");
         }
     }
+}
+
+#[test]
+fn command_runs_after_one_warning_if_midge_may_not_lock_its_memory() {
+    let council = council_of_one();
+    let ended = lead_with_locked_memory(&council.agents[0], 64, "echo ran").output().unwrap();
+    assert_eq!((ended.status.code(), stdout(&ended)), (Some(0), "ran\n".into()), "{ended:?}");
+    assert_eq!(stderr(&ended).matches("ulimit -l").count(), 1, "{ended:?}");
 }
 
 /// The socket accepts connections, but nothing answers.
