@@ -1,15 +1,16 @@
 # The agent in an image without anything else. `make package` puts this file into target/package/image, with all it needs:
 #
-#   docker build --tag midge target/package/image
-#   docker run --detach --name midge --network host --stop-timeout 45 --volume midge:/var/lib/midge \
-#       --restart unless-stopped midge agent --bootstrap-members node-1,node-2,node-3
+#   docker build --tag localhost/midge target/package/image
+#   (umask 077; echo "MIDGE_KEY=$(docker run --rm localhost/midge keygen)" >key.env)      # once, for all machines
+#   docker run --detach --name midge --network host --stop-timeout 45 --volume midge:/var/lib/midge --env-file key.env \
+#       --restart unless-stopped localhost/midge agent --bootstrap-members node-1,node-2,node-3
 #   docker exec midge midge members
 #
-# Commands of --on-event, --join-cmd and so on need an image that has them. With a shell and curl:
+# Commands of --on-event, --join-cmd and so on need an image that has them. Build this one as localhost/midge:curl:
 #
 #   FROM alpine
 #   RUN apk add --no-cache curl
-#   COPY --from=midge / /
+#   COPY --from=localhost/midge / /
 #   ENV MIDGE_STATE_DIR=/var/lib/midge
 #   USER 65534:65534
 #   ENTRYPOINT ["midge"]

@@ -2,6 +2,7 @@
 # machine, and need `supplementalGroups: [6434]` if they do not run as root. The agents use the network of the machine.
 # A config map has the claim. So if most voters or all machines are lost, there is a leader again after about 75 s.
 #
+#   midge keygen | kubectl create secret generic midge --from-file=key=/dev/stdin
 #   kubectl apply -f kubernetes-daemonset.yaml && kubectl exec daemonset/midge -- midge members
 #
 # The command for the claim needs a shell and curl, so take the second image of Dockerfile. The namespace has
@@ -21,7 +22,7 @@ kind: Role
 metadata: {name: midge}
 rules:
 - {apiGroups: [""], resources: [configmaps], verbs: [create]}
-# The map is called midge-CLUSTER. If you set MIDGE_CLUSTER, change this name, too.
+# The map is called midge-CLUSTER. If you set MIDGE_CLUSTER, change this name to the one in the log.
 - {apiGroups: [""], resources: [configmaps], resourceNames: [midge-default], verbs: [get, update]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -63,10 +64,12 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: midge
-        image: midge
+        image: localhost/midge:curl # load it into the machines, or name your registry here
+        imagePullPolicy: IfNotPresent
         command: [midge, agent]
         env:
         - {name: MIDGE_JOIN, value: midge}
+        - {name: MIDGE_KEY_FILE, value: /etc/midge/key}
         - {name: MIDGE_METRICS, value: "[::]:6435"} # also IPv4
         - {name: MIDGE_BOOTSTRAP_CMD, value: midge-claim-configmap}
         # The state stays on the machine, so a new pod there is the same voter. If machines come and go, add
@@ -87,6 +90,8 @@ spec:
         volumeMounts:
         - {name: state, mountPath: /var/lib/midge}
         - {name: api, mountPath: /run/midge}
+        - {name: key, mountPath: /etc/midge}
       volumes:
+      - {name: key, secret: {secretName: midge, defaultMode: 0400}}
       - {name: state, hostPath: {path: /var/lib/midge, type: DirectoryOrCreate}}
       - {name: api, hostPath: {path: /run/midge, type: DirectoryOrCreate}}

@@ -1,7 +1,8 @@
 # Three pods that start a cluster together. They keep their votes when they restart, also at other addresses. Other pods
-# of the namespace can join with MIDGE_JOIN=midge. If they have a state directory, as in the image of Dockerfile, also give
-# them MIDGE_VOTER=never: otherwise they may get the votes, and end with them.
+# of the namespace can join with the secret and MIDGE_JOIN=midge. If they have a state directory, as in the image of
+# Dockerfile, also give them MIDGE_VOTER=never: otherwise they may get the votes, and end with them.
 #
+#   midge keygen | kubectl create secret generic midge --from-file=key=/dev/stdin
 #   kubectl apply -f kubernetes-statefulset.yaml && kubectl exec midge-0 -- midge members
 #
 # Dockerfile builds the image. Never restore a volume from a snapshot, and before `kubectl delete pod --force`, make
@@ -37,13 +38,15 @@ spec:
   template:
     metadata:
       labels: {app: midge}
+      annotations: # without this, the Cluster Autoscaler never removes a machine with such a pod
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: api
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 45 # a voter hands over its vote in about a second, and in 30 s at most
       securityContext:
         runAsUser: 65534
         runAsNonRoot: true
-        fsGroup: 65534 # without this, only root could write to a new volume
+        fsGroup: 65534 # without this, only root could read the key, and write to a new volume
         seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity: # no two pods on one machine, if there are enough machines
@@ -55,12 +58,14 @@ spec:
                 matchLabels: {app: midge}
       containers:
       - name: midge
-        image: midge
+        image: localhost/midge # load it into the machines, or name your registry here
+        imagePullPolicy: IfNotPresent
         command: [midge, agent]
         env:
         - {name: MIDGE_BOOTSTRAP_MEMBERS, value: "midge-0.midge,midge-1.midge,midge-2.midge"}
         - {name: MIDGE_STATE_DIR, value: /var/lib/midge}
         - {name: MIDGE_KEEP_VOTE, value: "yes"}
+        - {name: MIDGE_KEY_FILE, value: /etc/midge/key}
         - {name: MIDGE_METRICS, value: "[::]:6435"} # also IPv4
         # Pods on one machine fail together, so the leader has to spread the votes over the machines.
         - {name: ZONE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
@@ -80,7 +85,9 @@ spec:
         volumeMounts:
         - {name: state, mountPath: /var/lib/midge}
         - {name: api, mountPath: /run/midge}
+        - {name: key, mountPath: /etc/midge}
       volumes:
+      - {name: key, secret: {secretName: midge, defaultMode: 0440}}
       - {name: api, emptyDir: {}}
   volumeClaimTemplates:
   - metadata: {name: state}

@@ -1,6 +1,7 @@
 # Pods that find each other through the service `midge`. A config map has the claim. So if most voters or all pods are
 # lost, there is a leader again after about 75 s.
 #
+#   midge keygen | kubectl create secret generic midge --from-file=key=/dev/stdin
 #   kubectl apply -f kubernetes.yaml && kubectl exec deploy/midge -- midge members
 #
 # The command for the claim needs a shell and curl, so take the second image of Dockerfile.
@@ -18,7 +19,7 @@ kind: Role
 metadata: {name: midge}
 rules:
 - {apiGroups: [""], resources: [configmaps], verbs: [create]}
-# The map is called midge-CLUSTER. If you set MIDGE_CLUSTER, change this name, too.
+# The map is called midge-CLUSTER. If you set MIDGE_CLUSTER, change this name to the one in the log.
 - {apiGroups: [""], resources: [configmaps], resourceNames: [midge-default], verbs: [get, update]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -48,19 +49,24 @@ spec:
   template:
     metadata:
       labels: {app: midge}
+      annotations: # without this, the Cluster Autoscaler never removes a machine with such a pod
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: "state,api"
     spec:
       serviceAccountName: midge
       terminationGracePeriodSeconds: 45 # a voter hands over its vote in about a second, and in 30 s at most
       securityContext:
         runAsUser: 65534
         runAsNonRoot: true
+        fsGroup: 65534 # may read the key
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: midge
-        image: midge
+        image: localhost/midge:curl # load it into the machines, or name your registry here
+        imagePullPolicy: IfNotPresent
         command: [midge, agent]
         env:
         - {name: MIDGE_JOIN, value: midge}
+        - {name: MIDGE_KEY_FILE, value: /etc/midge/key}
         - {name: MIDGE_METRICS, value: "[::]:6435"} # also IPv4
         - {name: MIDGE_BOOTSTRAP_CMD, value: midge-claim-configmap}
         # A voter needs a state. It survives the container, but not the pod. So a pod that ends has to leave.
@@ -86,6 +92,8 @@ spec:
         volumeMounts:
         - {name: state, mountPath: /var/lib/midge}
         - {name: api, mountPath: /run/midge}
+        - {name: key, mountPath: /etc/midge}
       volumes:
+      - {name: key, secret: {secretName: midge, defaultMode: 0440}}
       - {name: state, emptyDir: {}}
       - {name: api, emptyDir: {}}
