@@ -59,8 +59,15 @@ impl Memory {
 
     /// Returns the static memory at the first call, and `None` after that.
     pub(crate) fn take_static() -> Option<&'static mut Self> {
-        static MEMORY: Slot<MaybeUninit<Memory>> = Slot::new(MaybeUninit::zeroed());
         // SAFETY: all bytes of `Memory::empty()` are zero, as a test checks.
         MEMORY.take().map(|memory| unsafe { memory.assume_init_mut() })
     }
+
+    /// Where the static memory is. A process that runs no agent never uses it.
+    pub(crate) fn static_addresses() -> core::ops::Range<usize> {
+        let start = (&raw const MEMORY).addr();
+        start..start + size_of::<Self>()
+    }
 }
+
+static MEMORY: Slot<MaybeUninit<Memory>> = Slot::new(MaybeUninit::zeroed());

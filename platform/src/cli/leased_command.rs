@@ -13,6 +13,7 @@ use nix::sys::signal::SigSet;
 use super::options::{Options, Value};
 use super::response::Broken;
 use super::{Failure, client, connection};
+use crate::agent::Memory;
 use crate::child::reap_inherited;
 use crate::job::{
     Answer, Certificate, Command, InputPosition, Lease, Loss, Outcome, Silence, Wish, Wrapper,
@@ -92,7 +93,8 @@ impl LeasedCommand {
         let (_socket, path) = connection::connect_to_agent(options)?;
         // A reader of stderr that stalls must not keep midge from starting the command, or from handling signals.
         logger::never_wait();
-        let wrapper = Wrapper::new().map_err(|error| cannot_run(&command, error))?;
+        let wrapper = Wrapper::new(Memory::static_addresses())
+            .map_err(|error| cannot_run(&command, error))?;
         Ok(Self { command, wrapper, path, timeout, delay, is_quiet: true })
     }
 

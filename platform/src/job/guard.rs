@@ -110,7 +110,6 @@ fn start_and_guard(
     unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_PDEATHSIG, 0, 0, 0, 0) };
     take_own_name();
     tree::become_subreaper();
-    super::memory::lock();
     let mut sigchld = SigSet::empty();
     sigchld.add(nix::sys::signal::SIGCHLD);
     let flags = SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC;

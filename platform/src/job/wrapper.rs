@@ -1,5 +1,6 @@
 //! The wrapper starts the guard, forwards signals to it, and ends the command if the guard fails to.
 
+use std::ops::Range;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -38,20 +39,21 @@ pub(crate) struct Wrapper {
     shared: &'static Shared,
     /// The priority for the command; `None` = that of this process.
     priority: Option<Priority>,
+    unused_memory: Range<usize>,
 }
 
 impl Wrapper {
-    /// Prepares this process, which must have only one thread.
+    /// Prepares this process, which must have only one thread. All its memory stays in RAM, except `unused_memory`.
     ///
     /// # Errors
     /// No memory or descriptor is left, or `/proc` does not list the children of this process.
-    pub(crate) fn new() -> Result<Self, Errno> {
+    pub(crate) fn new(unused_memory: Range<usize>) -> Result<Self, Errno> {
         // If this fails, the user learns of it at once, and not only when this node gets the lease.
         Children::open()?;
+        memory::lock(&unused_memory);
         tree::become_subreaper();
         let (signals, alarm, shared) = (Signals::new()?, Alarm::new()?, Shared::new()?);
-        memory::lock();
-        Ok(Self { signals, alarm, shared, priority: Priority::raise() })
+        Ok(Self { signals, alarm, shared, priority: Priority::raise(), unused_memory })
     }
 
     /// Whether the last [`run`](Self::run) has started its command.
@@ -98,6 +100,7 @@ impl Wrapper {
         if guard.as_raw() == 0 {
             drop(to_guard);
             lease.enter_guard();
+            memory::lock(&self.unused_memory);
             guard::run((command, self.priority), lease, held, signal_pipe, &lifeline, self.shared);
         }
         drop((signal_pipe, of_guard));
