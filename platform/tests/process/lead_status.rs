@@ -345,7 +345,9 @@ fn midge_itself_stays_in_memory_while_the_command_runs() {
             assert!(flags.contains(" lo ") || !is_used, "{part}");
             // With `lf`, the kernel would lock only the pages that the process has used. Older kernels print `??` for
             // this flag. `Rss` cannot show the difference: it also falls when the kernel splits a large page of a file.
-            assert!(!is_file || !flags.contains(" lf ") && !flags.contains(" ?? "), "{part}");
+            // Shared memory is listed as a file, but has nothing to read from a disk.
+            let is_whole = !flags.contains(" lf ") && !flags.contains(" ?? ");
+            assert!(is_whole || !is_file || part.contains("/dev/zero"), "{part}");
         }
     }
 }
