@@ -8,7 +8,7 @@
 //! - It has its own `/dev` and `/proc`.
 //! - It can use only the system calls and the address families that the unit allows.
 //!
-//! The tests do not cover what only systemd does: `DynamicUser`, `LoadCredential`, and the control group that limits
+//! The tests do not cover what only systemd does: `DynamicUser`, and the control group that limits
 //! which devices the agent can use.
 
 use std::collections::BTreeSet;
