@@ -109,6 +109,7 @@ bench: ## measure agents, API, decoders and clock reader
 	cargo bench --package midge-agent --bench processes
 	cargo bench --package midge-agent --bench messages
 	cargo bench --package midge-agent --bench embedded
+	cargo bench --package midge-agent --bench busy
 	PATH="$$PATH:$(PEERS)/usr/sbin" cargo bench --package midge-agent --bench requests
 	CARGO_TARGET_DIR=$(TARGET_DIR)/benches benches/times.sh
 	CARGO_TARGET_DIR=$(TARGET_DIR)/benches benches/instructions.sh

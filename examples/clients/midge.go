@@ -63,7 +63,14 @@ func (e *Error) Error() string { return e.Text }
 // NewAgent returns a client for the agent with this socket.
 func NewAgent(socket string) *Agent {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", socket)
+		for tries := 0; tries < 50; tries++ {
+			// EAGAIN: the backlog of the socket is full.
+			if conn, err := new(net.Dialer).DialContext(ctx, "unix", socket); !errors.Is(err, syscall.EAGAIN) {
+				return conn, err
+			}
+			time.Sleep(20 * time.Millisecond)
+		}
+		return nil, syscall.EAGAIN
 	}
 	return &Agent{http.Client{Transport: &http.Transport{DialContext: dial}}}
 }

@@ -22,7 +22,10 @@ const socketPath = process.env.MIDGE_API ?? '/run/midge/default.sock'
 async function begin(method, path, signal, body) {
   const answer = await new Promise((resolve, reject) => {
     const options = { socketPath, method, path, signal, headers: { Accept: 'application/json' }, agent: false }
-    http.request(options, resolve).on('error', reject).end(body)
+    // EAGAIN: the backlog of the socket is full.
+    const fail = error => (error.code === 'EAGAIN' ? setTimeout(send, 20) : reject(error))
+    const send = () => http.request(options, resolve).on('error', fail).end(body)
+    send()
   })
   if (answer.statusCode < 400) return answer
   const { error, code } = await json(answer)

@@ -41,7 +41,11 @@ class Connection(http.client.HTTPConnection):
     def connect(self):
         self.sock = socket.socket(socket.AF_UNIX)
         self.sock.settimeout(self.timeout)
-        self.sock.connect(SOCKET)
+        for _ in range(50):
+            with contextlib.suppress(BlockingIOError):  # The backlog of the socket is full.
+                return self.sock.connect(SOCKET)
+            time.sleep(0.02)
+        return self.sock.connect(SOCKET)
 
 
 def begin(method, path, timeout=10, body=None):

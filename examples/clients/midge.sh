@@ -20,9 +20,20 @@ ask() {
         --request "$method" "$@" "http://midge$path"
 }
 
+# patiently COMMAND ARG...: repeats a request for a second while curl cannot connect, as when the backlog is full.
+patiently() {
+    for _ in 1 2 3 4 5 6 7 8 9 10; do
+        "$@" && return
+        failure=$?
+        [ $failure -eq 7 ] && [ -S "$api" ] || return $failure
+        sleep 0.1
+    done
+    return 7
+}
+
 # get PATH FILTER: prints what the filter of jq finds in the answer. Fails if the agent refuses the request.
 get() {
-    answer=$(ask GET "$1" --max-time 10) || { printf '%s\n' "$answer" >&2; return 1; }
+    answer=$(patiently ask GET "$1" --max-time 10) || { printf '%s\n' "$answer" >&2; return 1; }
     printf '%s\n' "$answer" | jq -r "$2"
 }
 
@@ -81,7 +92,7 @@ leader() {
 
 # The program that answers messages on the leader gets the text. The shell drops null bytes of its answer.
 send() {
-    answer=$(printf %s "$1" | ask POST /v1/send --max-time 20 --data-binary @-) || {
+    answer=$(patiently ask POST /v1/send --max-time 20 --data-raw "$1") || {
         printf '%s\n' "$answer" >&2
         return 1
     }
@@ -160,11 +171,15 @@ lock() {
     path=/v1/locks/$(jq -nr --arg name "$1" '$name | @uri')
     shift
     folder=$(mktemp -d) || exit 1
-    # In the background, because a signal has to end the request, too. Otherwise the agent would go on waiting.
-    run='exec' ask PUT "$path?wait=3600" --max-time 3610 >"$folder/answer" &
-    request=$!
-    trap 'kill $request' INT TERM
-    wait $request
+    # shellcheck disable=SC2317,SC2329 # `patiently` calls it
+    take() {
+        # In the background, because a signal has to end the request, too. Otherwise the agent would go on waiting.
+        run='exec' ask PUT "$path?wait=3600" --max-time 3610 >"$folder/answer" &
+        request=$!
+        trap 'kill $request' INT TERM
+        wait "$request"
+    }
+    patiently take
     status=$?
     trap - INT TERM
     answer=$(cat "$folder/answer")

@@ -9,7 +9,7 @@ use midge::limits::LOCK_NAME_BYTES;
 use midge::lock::{self, AcquireError, LockEvent, LockId, Refusal};
 use midge::{Address, Duration, Instant};
 
-use crate::http::WAITING;
+use crate::http::{Slot, Slots};
 use crate::os;
 
 /// While this node leads, it has room for this many leases and waiting requests of the whole cluster. Tests have less
@@ -19,9 +19,8 @@ pub(crate) const TABLE: usize = if cfg!(test) { 200 } else { 10_000 };
 /// The most locks that the clients of one agent can hold or wait for at the same time.
 pub const OWN: usize = if cfg!(test) { 100 } else { 1_024 };
 
-/// The most connections that can wait for locks, or hold them, at the same time. 8 of the [`WAITING`] places stay free
-/// for requests that wait for something else.
-pub(crate) const CONNECTIONS: usize = WAITING - 8;
+/// The core also has requests that no client has any more, until the leader has confirmed their release.
+pub(crate) type Core = lock::Locks<TABLE, { OWN + OWN / 16 }>;
 
 /// The longest value of the argument `request`, in bytes. By this text, the agent recognises a repeated request.
 pub const REQUEST_BYTES: usize = 64;
@@ -90,6 +89,8 @@ pub(crate) struct ClientRequest {
     id: LockId,
     /// The last connection that sent the request.
     connection: ConnectionId,
+    /// Where the server has this connection; `None` for the program that embeds the agent.
+    slot: Option<Slot>,
     pub(crate) name: String<LOCK_NAME_BYTES>,
     pub(crate) slots: u16,
     request: String<REQUEST_BYTES>,
@@ -158,14 +159,20 @@ pub(crate) struct Stats {
 /// All locks of this agent's clients. While its node leads, also the table of all locks of the cluster.
 #[derive(Debug)]
 pub struct Locks {
-    pub(crate) core: lock::Locks<TABLE, OWN>,
+    pub(crate) core: Core,
+    /// Searches begin at the end, where the new requests are. So requests that wait do not slow down a short one.
     clients: Vec<ClientRequest, OWN>,
     last_number: u32,
+    /// No request has a greater number.
+    greatest_number: u32,
+    /// No lock expires before this instant.
+    next_expiry: Instant,
+    /// The connections whose requests have changed.
+    changed: Slots,
     /// The number of disruptions at the last call of [`follow_disruptions`](Self::follow_disruptions).
     disruptions: u32,
-    /// A connection needs its answer at once, because a later connection has repeated the request, or because the agent
-    /// is about to end.
-    must_answer: bool,
+    /// A request has changed since the last [`run`](Self::run).
+    has_changed: bool,
     pub(crate) stats: Stats,
     reports: Deque<LockReport, REPORTS>,
     /// The second of the last grant or release, and how many there were in that second.
@@ -178,8 +185,11 @@ impl Locks {
         core: lock::Locks::EMPTY,
         clients: Vec::new(),
         last_number: 0,
+        greatest_number: 0,
+        next_expiry: Instant::ZERO,
+        changed: Slots::NONE,
         disruptions: 0,
-        must_answer: false,
+        has_changed: false,
         stats: Stats { grants: 0, losses: 0, wait_us: 0 },
         reports: Deque::new(),
         reported_in: (0, 0),
@@ -213,14 +223,15 @@ impl Locks {
         let Wanted { name, slots, request, wait, ttl } = *wanted;
         let tries_once = wait == Duration::ZERO;
         let until = now + if tries_once { LEADER_TIMEOUT } else { wait };
-        let is_same = |client: &&mut ClientRequest| {
-            !request.is_empty()
-                && client.request == request
-                && client.name == name
-                && client.slots == slots
+        let is_same = |client: &ClientRequest| {
+            client.request == request && client.name == name && client.slots == slots
         };
         let number = self.next_number();
-        if let Some(client) = self.clients.iter_mut().find(is_same) {
+        if !request.is_empty()
+            && let Some(at) = self.clients.iter().rposition(is_same)
+        {
+            self.note_change(at);
+            let client = &mut self.clients[at];
             if client.tries_once && !tries_once && client.state != State::Held {
                 // The earlier request had `wait=0`, so the leader does not queue it. To wait for the lock, the agent
                 // has to send the leader a new request.
@@ -229,10 +240,10 @@ impl Locks {
                 (client.id, client.state) = (id, State::Asking);
             }
             client.connection.number = number;
-            self.must_answer = true;
             (client.ttl, client.tries_once, client.until) = (ttl, tries_once, until);
             if client.state == State::Held {
                 client.renew(now);
+                self.next_expiry = self.next_expiry.min(client.expires);
             }
             return Ok(client.connection);
         }
@@ -248,6 +259,7 @@ impl Locks {
         let client = ClientRequest {
             id,
             connection,
+            slot: None,
             name: String::try_from(name).map_err(|_| AcquireError::Name)?,
             slots,
             request: String::try_from(request).unwrap_or_default(),
@@ -270,7 +282,10 @@ impl Locks {
             self.last_number = self.last_number.wrapping_add(1);
             let number = self.last_number;
             let mut ids = self.clients.iter().map(|client| client.connection);
-            if ids.all(|id| id.request != number && id.number != number) {
+            if number > self.greatest_number
+                || ids.all(|id| id.request != number && id.number != number)
+            {
+                self.greatest_number = self.greatest_number.max(number);
                 return number;
             }
         }
@@ -278,7 +293,26 @@ impl Locks {
 
     /// The request of a connection; `None` if the request has ended.
     pub(crate) fn client(&self, connection: ConnectionId) -> Option<&ClientRequest> {
-        self.clients.iter().find(|client| client.connection.request == connection.request)
+        self.clients.iter().rfind(|client| client.connection.request == connection.request)
+    }
+
+    /// Says which slot of the server to wake when the request of this connection changes.
+    pub(crate) fn set_slot(&mut self, connection: ConnectionId, slot: Slot) {
+        if let Some(client) = self.clients.iter_mut().rfind(|it| it.connection == connection) {
+            client.slot = Some(slot);
+        }
+    }
+
+    fn note_change(&mut self, at: usize) {
+        self.has_changed = true;
+        if let Some(slot) = self.clients[at].slot {
+            self.changed.add(slot);
+        }
+    }
+
+    /// The slots of the connections whose requests have changed since the last call.
+    pub(crate) fn take_changed(&mut self) -> Slots {
+        mem::replace(&mut self.changed, Slots::NONE)
     }
 
     /// Whether a later connection has repeated the request of this connection.
@@ -286,15 +320,9 @@ impl Locks {
         self.client(connection).is_some_and(|client| client.connection != connection)
     }
 
-    /// How many connections wait for a lock or hold one. A lock with a `ttl` needs no connection once it is held.
-    pub(crate) fn connections(&self) -> usize {
-        let is_open = |client: &&ClientRequest| client.state != State::Held || client.ttl.is_none();
-        self.clients.iter().filter(is_open).count()
-    }
-
     /// Ends the request of a connection and gives the lock back, unless a later connection has repeated the request.
     pub(crate) fn abandon(&mut self, now: Instant, connection: ConnectionId) {
-        if let Some(at) = self.clients.iter().position(|client| client.connection == connection) {
+        if let Some(at) = self.clients.iter().rposition(|client| client.connection == connection) {
             self.end(now, at, LockChange::Released);
         }
     }
@@ -307,9 +335,8 @@ impl Locks {
     /// Gives up all requests that wait, because the agent is about to end. Clients keep the locks that they hold,
     /// because they may still be working.
     pub(crate) fn stop_waiting(&mut self, now: Instant) {
-        while let Some(at) = self.clients.iter().position(|client| client.state != State::Held) {
+        while let Some(at) = self.clients.iter().rposition(|client| client.state != State::Held) {
             self.end(now, at, LockChange::Released);
-            self.must_answer = true;
         }
     }
 
@@ -321,6 +348,7 @@ impl Locks {
         if client.state == State::Held && change == LockChange::Released && !was_open {
             return false;
         }
+        self.note_change(at);
         let client = self.clients.swap_remove(at);
         self.report(now, client.name, client.token, change);
         true
@@ -362,7 +390,7 @@ impl Locks {
 
     fn find(&self, name: &str, token: u64) -> Option<usize> {
         let is_it = |client: &ClientRequest| client.token == token && client.name == name;
-        self.clients.iter().position(is_it).filter(|_| token != 0)
+        self.clients.iter().rposition(is_it).filter(|_| token != 0)
     }
 
     /// Returns the connection that holds the lock with this token. If `renews` is `true`, also renews the lock.
@@ -377,6 +405,7 @@ impl Locks {
         let client = &mut self.clients[at];
         if renews && now < client.expires {
             client.renew(now);
+            self.next_expiry = self.next_expiry.min(client.expires);
         }
         Some(client.connection)
     }
@@ -384,29 +413,29 @@ impl Locks {
     /// For how long the client certainly still holds its lock, even if nobody renews it; `None` if the lock is lost.
     /// `now` has to be a fresh reading of the clocks.
     pub(crate) fn time_left(&mut self, now: &Now, connection: ConnectionId) -> Option<Duration> {
-        let client =
-            self.clients.iter().find(|client| client.connection.request == connection.request)?;
-        let left = self.core.held(now, client.id)?.left(now).min(client.expires.since(now.mono));
+        let &ClientRequest { id, expires, .. } = self.client(connection)?;
+        let left = self.core.held(now, id)?.left(now).min(expires.since(now.mono));
         (left > Duration::ZERO).then_some(left)
     }
 
     /// When the core or [`run`](Self::run) has something to do.
     pub(crate) fn poll_timeout(&self) -> Instant {
-        let ends = self.clients.iter().map(|client| client.expires);
-        ends.min().unwrap_or(Instant::FAR_FUTURE).min(self.core.poll_timeout())
+        let expiry = if self.clients.is_empty() { Instant::FAR_FUTURE } else { self.next_expiry };
+        expiry.min(self.core.poll_timeout())
     }
 
     /// Handles the answers of the leader, and gives back the locks that clients have not renewed in time. Returns
     /// `true` if something has changed for a client. Then the caller has to take all reports with
     /// [`poll_report`](Self::poll_report), which makes room for more, and call this method again.
     pub(crate) fn run(&mut self, now: Instant) -> bool {
-        let mut has_changed = self.core.has_new_overview() | mem::take(&mut self.must_answer);
         while !self.reports.is_full()
             && let Some((id, event)) = self.core.poll_event()
         {
-            let Some(at) = self.clients.iter().position(|client| client.id == id) else { continue };
+            let Some(at) = self.clients.iter().rposition(|client| client.id == id) else {
+                continue;
+            };
+            self.note_change(at);
             let client = &mut self.clients[at];
-            has_changed = true;
             match event {
                 LockEvent::Queued(holder) => client.state = State::Queued(holder),
                 LockEvent::Delayed => client.state = State::Delayed,
@@ -414,6 +443,7 @@ impl Locks {
                 LockEvent::Granted(token) => {
                     (client.state, client.token) = (State::Held, token);
                     client.begin_to_hold(now);
+                    self.next_expiry = self.next_expiry.min(client.expires);
                     self.stats.grants += 1;
                     self.stats.wait_us += now.since(client.since).as_micros();
                     let name = client.name.clone();
@@ -425,14 +455,16 @@ impl Locks {
                 }
             }
         }
-        while !self.reports.is_full()
-            && let Some(at) = self.clients.iter().position(|client| client.expires <= now)
-        {
-            self.stats.losses += 1;
-            self.end(now, at, LockChange::Expired);
-            has_changed = true;
+        while !self.reports.is_full() && self.next_expiry <= now {
+            let ends = self.clients.iter().enumerate().map(|(at, client)| (client.expires, at));
+            let (expires, at) = ends.min().unwrap_or((Instant::FAR_FUTURE, 0));
+            self.next_expiry = expires;
+            if expires <= now {
+                self.stats.losses += 1;
+                self.end(now, at, LockChange::Expired);
+            }
         }
-        has_changed
+        mem::take(&mut self.has_changed)
     }
 }
 

@@ -12,6 +12,8 @@ use midge::words::line;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::libc;
+use nix::sys::resource::Resource::RLIMIT_NOFILE;
+use nix::sys::resource::{getrlimit, setrlimit};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::stat::Mode;
 use nix::unistd::write;
@@ -468,6 +470,33 @@ pub(crate) fn limit(resource: Resource) -> usize {
     // SAFETY: the kernel writes one `rlimit`.
     unsafe { libc::getrlimit(resource, &raw mut limit) };
     usize::try_from(limit.rlim_cur).unwrap_or(usize::MAX)
+}
+
+/// The soft limit of open files before it was raised; 0 = it was not raised.
+static FORMER_DESCRIPTORS: AtomicUsize = AtomicUsize::new(0);
+
+/// Raises the soft limit of open files to `needed`, or as far as the hard limit allows.
+pub(crate) fn raise_descriptor_limit(needed: usize) {
+    let former = limit(Resource::Descriptors);
+    if former < needed {
+        FORMER_DESCRIPTORS.store(former, Ordering::Relaxed);
+        set_descriptor_limit(needed);
+    }
+}
+
+/// Undoes [`raise_descriptor_limit`] for a child: a program that uses select(2) may rely on its limit.
+pub(crate) fn restore_descriptor_limit() {
+    let former = FORMER_DESCRIPTORS.load(Ordering::Relaxed);
+    if former > 0 {
+        set_descriptor_limit(former);
+    }
+}
+
+fn set_descriptor_limit(soft: usize) {
+    if let Ok((_, hard)) = getrlimit(RLIMIT_NOFILE) {
+        // After a failure, the limit is as before, and the agent adapts to it.
+        let _ = setrlimit(RLIMIT_NOFILE, hard.min(soft as _), hard);
+    }
 }
 
 #[cfg(test)]

@@ -9,9 +9,8 @@ use midge::{ConfigError, Instant, Node};
 
 use crate::text::{cut, parts};
 
-/// The most holders of all tags together. Each connection of a holder takes one of the
-/// [`WAITING`](crate::http::WAITING) places.
-const HOLDERS: usize = 32;
+/// The most holders of all tags together. This is more than an agent has connections.
+const HOLDERS: usize = 4_096;
 
 type Tags = String<TAGS_BYTES>;
 
@@ -73,12 +72,12 @@ pub struct Holds {
     /// The keys of the held tags, each followed by a comma.
     keys: Tags,
     /// One for each key, in the same order.
-    holds: Vec<Hold, HOLDERS>,
+    holds: Vec<Hold, { TAGS_BYTES / 2 }>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Hold {
-    holders: u8,
+    holders: u16,
     /// The tag stays when its last holder has gone.
     is_lasting: bool,
 }
@@ -157,7 +156,7 @@ impl Holds {
         }
         match self.find(key) {
             Some(at) => self.holds[at].holders += 1,
-            // There is room: each row has a holder, and a key with its comma is no longer than its tag.
+            // There is room: a key with its comma has two bytes or more, and is no longer than its tag.
             None => {
                 let _ = self.keys.push_str(key);
                 let _ = self.keys.push(',');

@@ -4,10 +4,10 @@ use log::Level;
 use midge::{Address, Duration, Instant};
 
 use super::api_socket::{self, ApiListener};
-use super::{API, CAPACITY, StartError, fill_random, log_lines};
+use super::{API, CAPACITY, StartError, descriptors, fill_random, log_lines};
 use crate::api::events::Events;
 use crate::api::{About, Api, Counters};
-use crate::http::{BindError, Buffers, LISTENERS, Server};
+use crate::http::{BindError, Buffers, LISTENERS, Server, Slots, Topic};
 use crate::logger::say;
 use crate::os;
 use crate::poll::{Event, Poll};
@@ -60,8 +60,9 @@ impl<'m> ApiServer<'m> {
         bound: Address,
         holds: Holds,
     ) -> Result<Self, StartError> {
-        let server = Server::new(listeners, buffers, poll, API)
+        let mut server = Server::new(listeners, buffers, poll, API)
             .map_err(|error| StartError::System("watch the API socket", error))?;
+        server.limit_descriptors(descriptors::for_clients());
         let mut life = [0; 4];
         fill_random(&mut life)?;
         events.begin(u32::from_le_bytes(life));
@@ -85,9 +86,19 @@ impl<'m> ApiServer<'m> {
         self.has_work = true;
     }
 
-    /// Makes the server continue the answers that wait, for example for an event.
+    /// Makes the server continue the answers that a change of the node may concern.
     pub(super) fn wake(&mut self) {
-        self.server.wake();
+        self.wake_topic(Topic::Changes);
+        self.wake_topic(Topic::Feed);
+    }
+
+    pub(super) fn wake_topic(&mut self, topic: Topic) {
+        self.server.wake_topic(topic);
+        self.has_work = true;
+    }
+
+    pub(super) fn wake_slots(&mut self, slots: &Slots) {
+        self.server.wake_slots(slots);
         self.has_work = true;
     }
 

@@ -11,7 +11,7 @@ use log::Level;
 use midge::council::Now;
 use midge::limits::TAGS_BYTES;
 use midge::node::WithParts;
-use midge::{Address, Duration, Instant, Node, lock};
+use midge::{Address, Duration, Instant, Node};
 use nix::errno::Errno;
 
 use super::api_server::ApiServer;
@@ -35,9 +35,10 @@ use crate::address::can_send_to;
 use crate::api::events::Kind;
 use crate::api::{Api, VotingStatus};
 use crate::arena::allocations;
+use crate::http::Topic;
 use crate::keys::SessionWatch;
 use crate::keys::orders::KeyOrders;
-use crate::locks::{Locks, OWN, TABLE};
+use crate::locks::{self, Locks};
 use crate::logger::{dropped, say};
 use crate::messages::{self, Messages};
 use crate::os::{self, Reason};
@@ -46,8 +47,11 @@ use crate::poll::{Events, Poll};
 /// Datagrams that one round reads at most.
 const BATCH: usize = 64;
 
+/// An agent that ends goes on answering for this long at most.
+const LAST_ANSWERS: Duration = Duration::from_millis(200);
+
 /// The parts that the agent adds to the node.
-type Parts<'a> = (&'a mut lock::Locks<TABLE, OWN>, &'a mut messages::Core);
+type Parts<'a> = (&'a mut locks::Core, &'a mut messages::Core);
 
 /// Why the loop failed, or was interrupted.
 #[derive(Debug)]
@@ -167,8 +171,12 @@ impl<E: Embedder> Driver<'_, E> {
                 return Err(if has_left { Halt::ProgramsInterrupted } else { Halt::Interrupted });
             }
         }
-        // A client that told the node to leave gets the rest of its answer.
+        // The clients get the rest of their answers, for example the one that told the node to leave.
+        let until = os::now() + LAST_ANSWERS;
         self.serve();
+        while self.api.has_work && os::now() < until {
+            self.serve();
+        }
         Ok(())
     }
 
@@ -429,6 +437,8 @@ impl<E: Embedder> Driver<'_, E> {
     fn restart_node(&mut self, address: Address, why: &str) -> Result<(), StartError> {
         say(Level::Info, format_args!("addr={address} note=\"new address: {why}\""));
         self.lose_messages();
+        // The new node knows no requests for locks.
+        self.api.server.wake();
         let identity = self.voting.begin(address)?;
         // A client may have changed the tags since the start.
         let tags = String::<TAGS_BYTES>::try_from(self.node.status().own.tags).unwrap_or_default();
@@ -503,8 +513,11 @@ impl<E: Embedder> Driver<'_, E> {
         }
         self.report_events();
         while self.locks.run(now) {
-            self.api.wake();
+            self.api.wake_slots(&self.locks.take_changed());
             self.report_events();
+        }
+        if self.locks.core.has_new_overview() {
+            self.api.wake_topic(Topic::Changes);
         }
         let leadership = if self.messages.was_used_by_programs() {
             self.node.leader(now, self.clock.time.window()).own_token()
@@ -512,7 +525,7 @@ impl<E: Embedder> Driver<'_, E> {
             None
         };
         if self.messages.run(now, leadership) {
-            self.api.wake();
+            self.api.wake_topic(Topic::Changes);
         }
         let directory = self.joining.state_dir().map(|(_, directory, _)| directory);
         if self.keys.run(now, &self.poll, directory, self.node, self.messages) {
@@ -525,7 +538,7 @@ impl<E: Embedder> Driver<'_, E> {
     fn report_events(&mut self) {
         while let Some(report) = self.locks.poll_report() {
             log_lines::event(self.api.events.add_lock(&report, os::unix_ms()));
-            self.api.wake();
+            self.api.wake_topic(Topic::Feed);
         }
         while let Some(event) = self.node.poll_event() {
             let record = self.api.events.add(self.node, &event, os::unix_ms());

@@ -11,7 +11,6 @@ use crate::api::events::EventRecord;
 use crate::api::{Api, Figure};
 use crate::http::Stats;
 use crate::logger::{log_always, say};
-use crate::os;
 use crate::seeds::Seeds;
 use crate::socket::SocketPath;
 use crate::text::Quoted;
@@ -21,25 +20,12 @@ const DUMPED_MEMBERS: usize = 256;
 
 const FIGURES_PER_LINE: usize = 8;
 
-/// With this many file descriptors, the clients of the API and the lookups of names leave enough for the rest.
-const DESCRIPTORS: usize = 256;
-
 fn info(text: fmt::Arguments<'_>) {
     say(Level::Info, text);
 }
 
 fn warn(text: fmt::Arguments<'_>) {
     say(Level::Warn, text);
-}
-
-pub(super) fn warn_of_few_descriptors() {
-    let limit = os::limit(os::Resource::Descriptors);
-    if limit < DESCRIPTORS {
-        warn(format_args!(
-            "open_files={limit} note=\"clients may use up this limit, and keep this node from voting; raise \
-             `ulimit -n` to {DESCRIPTORS}\""
-        ));
-    }
 }
 
 /// Logs the addresses and names of this node when the agent starts, and how the node finds others.

@@ -24,6 +24,7 @@ mod claim_answers;
 mod claim_command;
 mod clock;
 mod command_log;
+mod descriptors;
 mod driver;
 mod embedder;
 mod founding;
@@ -121,6 +122,10 @@ pub(crate) fn prepare<'s, E: Embedder>(
 ) -> Result<Driver<'s, E>, StartError> {
     let Memory { seeds, node, locks, messages, events, buffers, .. } = memory;
     let Memory { spares, resolvers, file, answer, outputs, claim_output, .. } = memory;
+    // The limits of a program that embeds the agent are its own matter.
+    if embedder.is_none() {
+        os::raise_descriptor_limit(descriptors::NEEDED);
+    }
     let mut poll = Poll::new().map_err(|error| StartError::System("start the loop", error))?;
     let start_helper = embedder.as_ref().map_or(helper::fork as _, Embedder::start_helper);
     let signals = match &embedder {
@@ -158,7 +163,9 @@ pub(crate) fn prepare<'s, E: Embedder>(
     let founds = settings.council.bootstrap != Bootstrap::No;
     log_lines::log_start(node, bound, api, joining.seeds, founds);
     log_sealing(node);
-    log_lines::warn_of_few_descriptors();
+    if listeners.iter().any(Option::is_some) {
+        descriptors::warn_if_few();
+    }
     if !voting.is_durable() {
         log_lines::no_state_dir();
     }

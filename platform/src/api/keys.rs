@@ -9,7 +9,7 @@ use midge::{Address, Instant, Member, State};
 use super::Api;
 use super::arguments::{NODE_BYTES, Refusal, content_type, refuse_with};
 use super::locks::LEAVING;
-use super::messages::{TOO_MANY, number_in, write_end};
+use super::messages::{TOO_MANY, TOO_MANY_CALLS, number_in, write_end};
 use super::table::{Row, printable, write_titles};
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer};
 use crate::http::{Values, fill, json, none};
@@ -85,7 +85,7 @@ impl<const N: usize> Api<'_, N> {
             return Next::Wait(Cursor::default(), self.now);
         }
         let Ok(number) = ask_all(self.now, self.node, self.messages, &Question::Report) else {
-            return refuse_with(reply, content, TOO_MANY);
+            return refuse_with(reply, content, TOO_MANY_CALLS);
         };
         let page = reply.begin(StatusCode::Ok, list_content(content));
         if content == ContentType::Text {
@@ -94,7 +94,7 @@ impl<const N: usize> Api<'_, N> {
         // The failed members come first. If they came last, the list would miss a member that comes back while the
         // others answer.
         match self.resume_list_keys(request, cursor_of(AWAY, number), reply) {
-            // Later pages may have to wait for members. The server allows that only if the first page returns `Wait`.
+            // Later pages may have to wait for members. `Wait` takes the place for that while it is free.
             Next::More(rest) => Next::Wait(rest, self.now),
             next => next,
         }
@@ -354,7 +354,7 @@ fn explain(end: End) -> Refusal {
             StatusCode::Conflict,
             "somebody else has changed the keys at the same time; see midge key list",
         ),
-        End::Busy => TOO_MANY,
+        End::Busy => TOO_MANY_CALLS,
     }
 }
 

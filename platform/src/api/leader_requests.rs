@@ -3,10 +3,10 @@
 use core::fmt;
 
 use midge::council::{Answered, ChangeError, LeaderRequest, Reply as LeaderReply};
+use midge::limits::OWN_REQUESTS;
 use midge::wire::Token;
 use midge::{Address, Duration, Validity};
 
-use super::messages::TOO_MANY;
 use super::{Api, UNIX};
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode};
 
@@ -45,10 +45,11 @@ impl<const N: usize> Api<'_, N> {
             reply.error(StatusCode::NoLeader, content, &self.summary());
             return Next::Done;
         }
-        let token = if reply.may_wait() { self.node.ask(self.now, ask) } else { None };
-        let Some(Token(token)) = token else {
-            let (status, why) = TOO_MANY;
-            reply.error(status, content, &why);
+        let Some(Token(token)) = self.node.ask(self.now, ask) else {
+            let why = format_args!(
+                "this node is at its limit of {OWN_REQUESTS} open requests to the leader; try again"
+            );
+            reply.error(StatusCode::Busy, content, &why);
             return Next::Done;
         };
         // The upper half of `at` is the token, and the lower half is the time of the request in milliseconds.

@@ -9,8 +9,10 @@ use midge::{Address, Duration, Instant};
 use super::Api;
 use super::arguments::{Refusal, content_type, read_seconds, read_switch, refuse_with};
 use super::messages::TOO_MANY;
-use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, Values, fill_form};
-use crate::locks::{CONNECTIONS, ConnectionId, REQUEST_BYTES, State, Wanted};
+use crate::http::{
+    ContentType, Cursor, Next, Reply, Request, StatusCode, Topic, Values, fill_form,
+};
+use crate::locks::{ConnectionId, REQUEST_BYTES, State, Wanted};
 use crate::text::{parse_number, parts};
 
 /// A lock that a client holds, as text and as JSON. [`Values`] explains the placeholders.
@@ -79,16 +81,14 @@ impl<const N: usize> Api<'_, N> {
         let taken = match read_wanted(request, &mut space) {
             Err(why) => Err((StatusCode::BadRequest, why)),
             Ok(_) if self.node.is_shutting_down() => Err(LEAVING),
-            Ok(wanted)
-                if !reply.may_wait()
-                    || !wanted.is_short() && self.locks.connections() >= CONNECTIONS =>
-            {
-                Err(TOO_MANY)
-            }
+            Ok(wanted) if !reply.may_wait() && !wanted.is_short() => Err(TOO_MANY),
             Ok(wanted) => self.ask_for_lock(&wanted),
         };
         match taken {
-            Ok(connection) => self.follow_lock(connection, content, reply),
+            Ok(connection) => {
+                self.locks.set_slot(connection, reply.slot());
+                self.follow_lock(connection, content, reply)
+            }
             Err(refusal) => refuse_with(reply, content, refusal),
         }
     }
@@ -98,9 +98,10 @@ impl<const N: usize> Api<'_, N> {
         self.locks.take(self.now, wanted).map_err(|error| match error {
             AcquireError::Name => (StatusCode::BadRequest, WRONG_NAME),
             AcquireError::Slots => (StatusCode::BadRequest, "slots is a number from 1 to 1024"),
-            AcquireError::Full => {
-                (StatusCode::Full, "the clients of this agent have 1024 locks already")
-            }
+            AcquireError::Full => (
+                StatusCode::Full,
+                "the clients of this agent are at their limit of 1024 locks and waiters",
+            ),
         })
     }
 
@@ -111,6 +112,7 @@ impl<const N: usize> Api<'_, N> {
         reply: &mut Reply<'_>,
     ) -> Next {
         let (content, connection) = (content_type(request), ConnectionId::from_number(cursor.at));
+        reply.wait_for(Topic::Own);
         if cursor.kind == WAITS {
             // A client without the token cannot release the lock. If the client goes away before it has the token,
             // `abandon_answer` gets this cursor, and releases the lock.
@@ -138,6 +140,9 @@ impl<const N: usize> Api<'_, N> {
         match self.lock_progress(connection) {
             Progress::Held => self.write_new_lock(connection, content, reply),
             Progress::Waits(until) => {
+                // A request that does not wait for the lock also ends when the node loses its leader.
+                let tries_once = self.locks.client(connection).is_some_and(|it| it.tries_once);
+                reply.wait_for(if tries_once { Topic::Changes } else { Topic::Own });
                 let cursor = Cursor { kind: WAITS, mask: 0, at: connection.to_number() };
                 Next::Wait(cursor, until)
             }
@@ -218,6 +223,7 @@ impl<const N: usize> Api<'_, N> {
             self.locks.abandon(self.now, connection);
         }
         if is_held && ends_with_connection {
+            reply.wait_for(Topic::Own);
             let cursor = Cursor { kind: HOLDS, mask: 0, at: connection.to_number() };
             return Next::Wait(cursor, Instant::FAR_FUTURE);
         }

@@ -10,15 +10,19 @@ use super::answers::{MessageWriter, write_error};
 use super::arguments::{Refusal, content_type, read_seconds, refuse_with};
 use super::locks::{LEAVING, ReportReason};
 use super::members::{Filter, SPACE};
-use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer};
+use crate::http::{ContentType, Cursor, NO_PLACE, Next, Reply, Request, StatusCode, TextBuffer};
 use crate::messages::{Outcome, Progress};
 
 /// How long a client waits for answers if it gives no timeout.
 const TIMEOUT: Duration = Duration::from_secs(10);
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-pub(super) const TOO_MANY: Refusal =
-    (StatusCode::Busy, "too many requests are waiting already; try again");
+pub(super) const TOO_MANY: Refusal = (StatusCode::Busy, NO_PLACE);
+
+pub(super) const TOO_MANY_CALLS: Refusal = (
+    StatusCode::Busy,
+    "this agent is at its limit of 32 messages that wait for answers, or of 8224 receivers of them; try again",
+);
 
 const TOO_SLOW: Refusal =
     (StatusCode::NoAnswer, "this client reads too slowly; the other answers are lost");
@@ -225,9 +229,7 @@ impl<const N: usize> Api<'_, N> {
 
 fn explain_refusal(error: CallError) -> Refusal {
     match error {
-        CallError::Busy => {
-            (StatusCode::Busy, "the clients of this agent wait for too many answers; try again")
-        }
+        CallError::Busy => TOO_MANY_CALLS,
         CallError::TooLong => (StatusCode::BodyTooLarge, "a message has at most 16384 bytes"),
         CallError::NoReceiver => (StatusCode::NotFound, "no live member has these tags"),
     }

@@ -129,11 +129,6 @@ impl<const N: usize> App for Api<'_, N> {
         will_answer.then_some(endpoint.body_limit())
     }
 
-    /// `midge lead` needs the first two, and an operator has to be able to relieve a busy leader.
-    fn is_urgent(&self, request: &Request<'_>) -> bool {
-        matches!(request.path, "/v1/leader" | "/v1/config" | "/v1/transfer" | "/v1/leave")
-    }
-
     fn respond(&mut self, request: &Request<'_>, reply: &mut Reply<'_>) -> Next {
         // `self.now` may be old: the agent may have been paused since it made this `Api`.
         self.read_clocks();

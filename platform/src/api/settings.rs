@@ -7,7 +7,7 @@ use super::arguments::{read_switch, refuse, refuse_query, refuse_with};
 use super::messages::TOO_MANY;
 use super::{Api, members};
 use crate::http::{
-    ArgumentError, ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer, Values,
+    ArgumentError, ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer, Topic, Values,
 };
 use crate::logger::find_level;
 use crate::tags::Refusal;
@@ -66,6 +66,7 @@ impl<const N: usize> Api<'_, N> {
             return Next::Done;
         }
         self.show_tags(request, content, reply);
+        reply.wait_for(Topic::Own);
         if action == Action::Hold { HOLDS } else { Next::Done }
     }
 
@@ -73,8 +74,9 @@ impl<const N: usize> Api<'_, N> {
         &mut self,
         _: &Request<'_>,
         _: Cursor,
-        _: &mut Reply<'_>,
+        reply: &mut Reply<'_>,
     ) -> Next {
+        reply.wait_for(Topic::Own);
         HOLDS
     }
 

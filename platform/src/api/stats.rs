@@ -232,8 +232,7 @@ impl<const N: usize> Api<'_, N> {
             "api_busy connections and requests refused because all places were taken",
             http.busy,
         );
-        figures
-            .counter("api_evicted idle connections closed to make room for new ones", http.evicted);
+        figures.counter("api_evicted connections closed to make room for others", http.evicted);
         figures.counter(
             "api_accept_errors connections that could not be accepted",
             http.accept_errors,

@@ -5,7 +5,7 @@ use midge::config::Config;
 use midge::council::ClaimCall;
 use midge::limits::MTU_BYTES;
 use midge::node::WithParts;
-use midge::{Duration, Incarnation, Member, State, Status, Validity, lock};
+use midge::{Duration, Incarnation, Member, State, Status, Validity};
 use serde_json::Value;
 
 use super::members::{json_row, table_row};
@@ -15,7 +15,7 @@ use crate::http::TextBuffer;
 use crate::http::reply::BODY_ROOM;
 use crate::http::tests::harness::{Answer, Timed, World, get};
 use crate::keys::orders::KeyOrders;
-use crate::locks::{Locks, OWN, TABLE};
+use crate::locks::{Locks, OWN};
 use crate::messages::{self, Messages};
 use crate::poll::Token;
 use crate::seeds::Source;
@@ -48,7 +48,7 @@ const START: Instant = Instant::from_micros(1 << 51);
 
 const ABOUT: About = About { version: "1.2.3", started: START, bound: Address::v6([0; 16], 6434) };
 
-type Parts<'a> = (&'a mut lock::Locks<TABLE, OWN>, &'a mut messages::Core);
+type Parts<'a> = (&'a mut crate::locks::Core, &'a mut messages::Core);
 
 /// Real nodes in simulated time. The API is that of the first node.
 pub(crate) struct Cluster {

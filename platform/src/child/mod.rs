@@ -113,6 +113,7 @@ fn prepare(program: &Program<'_>) -> Result<Prepared, Errno> {
         if libc::syscall(libc::SYS_close_range, 3, u32::MAX, 0) != 0 {
             os::close_files(3, &[]);
         }
+        os::restore_descriptor_limit();
         libc::_exit(exit_status(execute(&mut argv, &envp, program.environment.variable("PATH"))))
     }
 }

@@ -3,6 +3,7 @@
 use core::fmt;
 use std::os::fd::AsFd;
 
+use midge::Duration;
 use midge::config::validate_cluster;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -12,11 +13,13 @@ use super::agent::OptionError;
 use super::options::{Options, Value};
 use super::response::Broken;
 use crate::job::Silence;
-use crate::os::Reason;
+use crate::os::{self, Reason};
 use crate::socket::{Socket, SocketPath, SocketPaths};
 
 /// How long a command waits until the agent reads or sends more bytes.
 pub(super) const TIMEOUT_SECS: u16 = 10;
+
+const BACKLOG_PAUSE_MS: u8 = 20;
 
 /// How long `midge leave` waits until the agent has stopped. A voter may take 25 s and the longest promise, and hooks
 /// take their time. A script may end the machine as soon as the command returns.
@@ -85,8 +88,9 @@ fn connect_to_first(paths: &SocketPaths) -> Result<(Socket, SocketPath), Failure
     let mut reasons = [None, None];
     for (path, reason) in [Some(&paths.first), paths.second.as_ref()].iter().zip(&mut reasons) {
         let Some(path) = path else { break };
-        match connect(path) {
+        match connect_patiently(path, TIMEOUT_SECS) {
             Ok(stream) => return Ok((stream, **path)),
+            Err(Errno::EAGAIN) => return Err(explain(Broken::Silent(TIMEOUT_SECS))),
             Err(error) => *reason = Some(NoConnection(path, error)),
         }
     }
@@ -112,6 +116,17 @@ impl fmt::Display for Nowhere<'_> {
             separator = "; ";
         }
         Ok(())
+    }
+}
+
+/// While the backlog of the socket is full, tries again for `secs` seconds.
+fn connect_patiently(path: &SocketPath, secs: u16) -> Result<Socket, Errno> {
+    let until = os::now() + Duration::from_secs(secs.into());
+    loop {
+        match connect(path) {
+            Err(Errno::EAGAIN) if os::now() < until => drop(poll(&mut [], BACKLOG_PAUSE_MS)),
+            result => return result,
+        }
     }
 }
 
@@ -193,6 +208,24 @@ mod tests {
         // This request is larger than the buffer of the socket.
         let sent = send_all(&Socket::from(std::os::fd::OwnedFd::from(near)), &[0; 1 << 24], 1);
         assert!(matches!(sent, Err(Broken::Silent(1))));
+    }
+
+    #[test]
+    fn command_tries_again_while_the_backlog_is_full() {
+        let file = std::env::temp_dir().join(format!("midge-backlog-{}", std::process::id()));
+        let file: &str = file.to_str().unwrap().to_owned().leak();
+        let agent = std::os::unix::net::UnixListener::bind(file).unwrap();
+        nix::sys::socket::listen(&agent, nix::sys::socket::Backlog::new(1).unwrap()).unwrap();
+        let paths = SocketPaths::given(file);
+        let _backlog: Vec<_> = core::iter::from_fn(|| connect(&paths.first).ok()).collect();
+        assert_eq!(connect_patiently(&paths.first, 0).err(), Some(Errno::EAGAIN));
+        std::thread::scope(|scope| {
+            let command = scope.spawn(|| connect_to_first(&paths).is_ok());
+            std::thread::sleep(std::time::Duration::from_millis(100));
+            agent.accept().unwrap();
+            assert!(command.join().unwrap());
+        });
+        std::fs::remove_file(file).unwrap();
     }
 
     #[test]

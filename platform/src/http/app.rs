@@ -11,12 +11,6 @@ pub trait App {
     /// read the body, and [`respond`](Self::respond) has to write the error.
     fn body_limit(&self, request: &Request<'_>) -> Option<usize>;
 
-    /// Whether this request may wait although others have all [`WAITING`](super::WAITING) places. Its wait has to be
-    /// short.
-    fn is_urgent(&self, _request: &Request<'_>) -> bool {
-        false
-    }
-
     /// Writes the first page of the answer. If the request is a `HEAD`, the server asks for no second page.
     fn respond(&mut self, request: &Request<'_>, reply: &mut Reply<'_>) -> Next;
 

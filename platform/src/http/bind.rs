@@ -186,7 +186,7 @@ fn begin_to_listen(
     if let Some(group) = group {
         chown(path, None, Some(Gid::from_raw(group))).map_err(BindError::Group)?;
     }
-    let listening = listen(listener, Backlog::MAXCONN).and_then(|()| file_id(path));
+    let listening = listen(listener, Backlog::MAXALLOWABLE).and_then(|()| file_id(path));
     listening.map_err(BindError::Socket)
 }
 

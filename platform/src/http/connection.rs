@@ -9,15 +9,16 @@ use midge::Instant;
 use nix::errno::Errno;
 
 use super::app::App;
-use super::buffers::Buffer;
+use super::buffers::{Blocks, Buffer, Chain};
 use super::incoming::{Incoming, Received};
-use super::next::{Cursor, Next};
+use super::next::{Cursor, Next, Topic};
 use super::outgoing::Outgoing;
 use super::reply::{self, Client, StatusCode, Written};
 use super::request::{Head, Request};
+use super::slots::Slot;
 use super::stats::Stats;
 use super::transport::{Step, Transport};
-use super::{CLOSING_TIME, FIRST_BYTE_TIME, PAGE_BYTES, REQUEST_TIME};
+use super::{CLOSING_TIME, FIRST_BYTE_TIME, NO_PLACE, PAGE_BYTES, REQUEST_TIME};
 use crate::poll::{Event, Poll, Token};
 use crate::socket::Socket;
 
@@ -44,6 +45,8 @@ pub(super) struct Connection {
     transport: Transport,
     incoming: Incoming,
     outgoing: Outgoing,
+    /// The unanswered input and the unsent output, between two turns.
+    kept: [Chain; 2],
     /// The number of the listener that accepted this connection.
     listener: usize,
     phase: Phase,
@@ -51,13 +54,15 @@ pub(super) struct Connection {
     deadline: Instant,
     /// When the connection became idle, or when the present request began to arrive.
     since: Instant,
-    /// The present answer waits, or has waited.
-    has_waited: bool,
+    /// What the present answer waits for, or has waited for last.
+    topic: Option<Topic>,
+    /// The present answer has one of the [`WAITING`](super::WAITING) places, until it is complete.
+    has_place: bool,
     /// The application may be able to continue the answer that waits.
     is_woken: bool,
     /// The client has had an answer on this connection.
     has_answered: bool,
-    /// The server is about to close this connection. It does not count towards [`SERVED`](super::SERVED).
+    /// The server is about to close this connection.
     is_closing: bool,
 }
 
@@ -65,17 +70,19 @@ pub(super) struct Connection {
 pub(super) struct Turn<'t, A> {
     pub(super) app: &'t mut A,
     pub(super) now: Instant,
+    pub(super) slot: Slot,
     /// The connection has one of the [`WAITING`](super::WAITING) places, or one is free for it.
-    pub(super) has_place: bool,
-    /// One of the [`URGENT`](super::URGENT) places is free for it.
-    pub(super) has_urgent_place: bool,
+    pub(super) may_wait: bool,
     pub(super) stats: &'t mut Stats,
 }
 
-impl<A: App> Turn<'_, A> {
-    fn may_wait(&self, request: &Request<'_>) -> bool {
-        self.has_place || self.has_urgent_place && self.app.is_urgent(request)
-    }
+/// To make room, the server closes a connection of the first of these kinds that it has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    Draining,
+    Idle,
+    /// A request arrives, or is being answered.
+    Active,
 }
 
 impl Connection {
@@ -84,11 +91,13 @@ impl Connection {
             transport: Transport::new(socket),
             incoming: Incoming::EMPTY,
             outgoing: Outgoing::NONE,
+            kept: [Chain::EMPTY; 2],
             listener,
             phase: Phase::Receive,
             deadline: now + REQUEST_TIME,
             since: now,
-            has_waited: false,
+            topic: None,
+            has_place: false,
             is_woken: false,
             has_answered: false,
             is_closing: false,
@@ -111,8 +120,20 @@ impl Connection {
         self.deadline
     }
 
-    pub(super) fn is_closing(&self) -> bool {
-        self.is_closing
+    /// Fills the buffer with what the connection has kept.
+    pub(super) fn load(&mut self, buffer: &mut Buffer, blocks: &mut Blocks) {
+        blocks.take(&mut self.kept[0], self.incoming.place(&mut buffer.input));
+        blocks.take(&mut self.kept[1], &mut buffer.output[self.outgoing.unsent()]);
+    }
+
+    /// Keeps what the next turn needs of the buffer.
+    pub(super) fn store(&mut self, buffer: &Buffer, blocks: &mut Blocks) {
+        let unsent = &buffer.output[self.outgoing.unsent()];
+        self.kept = [blocks.keep(self.incoming.bytes(&buffer.input)), blocks.keep(unsent)];
+    }
+
+    pub(super) fn kept_blocks(&self) -> usize {
+        self.kept[0].len() + self.kept[1].len()
     }
 
     /// Whether the client is a [guest](super::GUESTS): it has connected to a listener other than the first.
@@ -120,62 +141,59 @@ impl Connection {
         self.listener > 0
     }
 
-    /// Whether the present answer waits, or has waited. If so, the connection keeps one of the
-    /// [`WAITING`](super::WAITING) places until the answer is complete.
-    pub(super) fn has_waited(&self) -> bool {
-        self.has_waited
+    pub(super) fn has_place(&self) -> bool {
+        self.has_place
+    }
+
+    pub(super) fn topic(&self) -> Option<Topic> {
+        self.topic
     }
 
     pub(super) fn is_waiting(&self) -> bool {
         matches!(self.phase, Phase::Wait(_))
     }
 
-    /// Whether the last answer is sent, and the connection only waits for the client to close it.
-    pub(super) fn is_draining(&self) -> bool {
-        self.phase == Phase::Drain
-    }
-
-    /// Whether the client has closed the connection while its answer waits. Over TCP, the server may learn this only
-    /// after it has sent something.
+    /// Whether the client has closed the connection while its answer waits, or after the last answer. Over TCP, the
+    /// server may learn this only after it has sent something.
     pub(super) fn is_abandoned(&self) -> bool {
-        self.is_waiting() && self.transport.is_closed()
+        (self.is_waiting() || self.phase == Phase::Drain) && self.transport.is_closed()
     }
 
-    /// Tells the connection that the application may be able to continue an answer. Returns `false` if the present
-    /// answer has never waited.
-    pub(super) fn wake(&mut self) -> bool {
-        self.is_woken = self.has_waited;
-        self.is_woken
+    /// Tells the connection that the application may be able to continue its answer.
+    pub(super) fn wake(&mut self) {
+        self.is_woken = true;
     }
 
-    /// To make room for a new client, the server closes the connection with the lowest rank. The ranks of idle
-    /// connections are lower than those of connections on which a request is arriving.
-    ///
-    /// `None`: the server must not close this connection, because the client waits for an answer, sends its first
-    /// request, or has just connected.
-    pub(super) fn eviction_rank(&self, now: Instant) -> Option<(bool, Instant)> {
-        let sends_request = !self.incoming.is_empty();
-        let is_unused = !sends_request && now.since(self.since) >= FIRST_BYTE_TIME;
-        let has_all_answers = self.phase == Phase::Receive
-            && (self.has_answered || is_unused)
-            && !self.incoming.may_be_complete()
-            && (sends_request || !self.transport.can_read());
-        has_all_answers.then_some((sends_request, self.since))
+    /// The rank of the connection, and since when it has this rank.
+    pub(super) fn rank(&self, now: Instant) -> (Rank, Instant) {
+        let is_silent = self.phase == Phase::Receive && self.incoming.is_empty();
+        if self.phase == Phase::Drain {
+            (Rank::Draining, self.since)
+        } else if is_silent && self.transport.can_read() {
+            (Rank::Active, now)
+        } else if is_silent && (self.has_answered || now.since(self.since) >= FIRST_BYTE_TIME) {
+            (Rank::Idle, self.since)
+        } else {
+            (Rank::Active, self.since)
+        }
     }
 
-    /// Sends the error `busy` to a new client at once, not only in the connection's next turn: the server may close the
-    /// connection before that turn, to free its slot for another client.
-    pub(super) fn refuse(&mut self, buffer: &mut Buffer, now: Instant) {
-        let why = "all connections are in use; try again";
-        self.fail(&mut buffer.output, StatusCode::Busy, &why);
-        self.begin_closing(now);
-        // The next turn sends what the socket does not take now.
-        let _ = self.outgoing.send(&buffer.output, &mut self.transport);
+    /// Sends the error `busy` right before the server closes the connection, unless another answer has begun. Returns
+    /// whether it has done so.
+    pub(super) fn send_busy(&mut self, buffer: &mut Buffer, why: &dyn fmt::Display) -> bool {
+        let can_answer =
+            self.phase == Phase::Receive || self.is_waiting() && !self.outgoing.has_head();
+        if can_answer {
+            self.fail(&mut buffer.output, StatusCode::Busy, why);
+            let _ = self.outgoing.send(&buffer.output, &mut self.transport);
+        }
+        can_answer
     }
 
     /// Handles a deadline that has passed. If an answer waits, the application continues it. Otherwise, the client has
     /// taken too long.
-    pub(super) fn expire(&mut self, buffer: &mut Buffer, now: Instant) -> Step {
+    fn expire(&mut self, buffer: &mut Buffer, now: Instant, stats: &mut Stats) -> Step {
+        stats.timeouts += u64::from(!self.is_waiting() && !self.is_closing);
         match self.phase {
             Phase::Wait(_) => Step::Continue,
             Phase::Receive if !self.incoming.is_empty() => {
@@ -207,7 +225,14 @@ impl Connection {
         buffer: &mut Buffer,
         turn: &mut Turn<'_, A>,
     ) -> Step {
-        for _ in 0..STEPS {
+        if self.deadline <= turn.now && self.expire(buffer, turn.now, turn.stats) == Step::Close {
+            return Step::Close;
+        }
+        for count in 1..=STEPS + 1 {
+            // A further step sends a page that is written, so that the connection need not keep it.
+            if count > STEPS && self.outgoing.is_sent() {
+                break;
+            }
             let step = match self.phase {
                 Phase::Receive => self.receive(buffer, turn),
                 Phase::SendPage if !self.page_holds(turn.app) => self.rewrite_page(buffer, turn),
@@ -297,10 +322,10 @@ impl Connection {
         let client = Client { speaks_http_1_0: head.speaks_http_1_0, head_only, close: head.close };
         self.outgoing.begin_answer(client);
         turn.stats.requests += 1;
-        let (written, next) = reply::compose(output, turn.may_wait(&head.request), |reply| {
+        let (written, next) = reply::compose(output, turn.may_wait, turn.slot, |reply| {
             turn.app.respond(&head.request, reply)
         });
-        self.handle_page(output, &written, None, next, turn)
+        self.handle_page(output, &head.request, &written, None, next, turn)
     }
 
     /// Lets the application write a page, from this cursor or from the beginning of the answer.
@@ -315,17 +340,19 @@ impl Connection {
         let Some(request) = self.incoming.current_request(input, self.listener) else {
             return Step::Close;
         };
-        let (written, next) = reply::compose(output, turn.may_wait(&request), |reply| match from {
-            Some(cursor) => turn.app.resume(&request, cursor, reply),
-            None => turn.app.respond(&request, reply),
-        });
-        self.handle_page(output, &written, from, next, turn)
+        let (written, next) =
+            reply::compose(output, turn.may_wait, turn.slot, |reply| match from {
+                Some(cursor) => turn.app.resume(&request, cursor, reply),
+                None => turn.app.respond(&request, reply),
+            });
+        self.handle_page(output, &request, &written, from, next, turn)
     }
 
     /// Begins to send what the application has written, or waits if it has written nothing.
-    fn handle_page<A>(
+    fn handle_page<A: App>(
         &mut self,
         output: &mut [u8; PAGE_BYTES],
+        request: &Request<'_>,
         written: &Written,
         from: Option<Cursor>,
         next: Next,
@@ -340,12 +367,18 @@ impl Connection {
         if let Next::Wait(cursor, until) = next
             && !is_last
         {
-            if !self.has_waited && !written.may_wait {
+            if !turn.may_wait && until >= self.since + REQUEST_TIME {
                 turn.stats.busy += 1;
-                let why = "too many requests are waiting already; try again";
-                return self.fail(output, StatusCode::Busy, &why);
+                turn.app.abandon(request, cursor);
+                // The application knows already, so closing the connection must not tell it again.
+                self.phase = Phase::Drain;
+                if self.outgoing.has_head() {
+                    return Step::Close;
+                }
+                self.begin_closing(turn.now);
+                return self.fail(output, StatusCode::Busy, &NO_PLACE);
             }
-            self.has_waited = true;
+            (self.topic, self.has_place) = (Some(written.topic), turn.may_wait);
             if !written.begins() && written.is_empty() {
                 self.phase = Phase::Wait(cursor);
                 self.deadline = until;
@@ -356,9 +389,7 @@ impl Connection {
             debug_assert!(false, "the application breaks the contract of Next");
             return Step::Close;
         }
-        if self.has_waited {
-            self.deadline = turn.now + REQUEST_TIME;
-        }
+        self.deadline = if self.has_place { turn.now } else { self.since } + REQUEST_TIME;
         self.phase = Phase::SendPage;
         Step::Continue
     }
@@ -415,7 +446,7 @@ impl Connection {
         self.since = now;
         let is_idle = self.incoming.is_empty();
         self.deadline = if is_idle { Instant::FAR_FUTURE } else { now + REQUEST_TIME };
-        self.has_waited = false;
+        (self.topic, self.has_place) = (None, false);
         self.is_woken = false;
         self.has_answered = true;
     }
@@ -424,14 +455,14 @@ impl Connection {
         if self.transport.has_ended() || self.transport.end_output().is_err() {
             return Step::Close;
         }
-        self.phase = Phase::Drain;
+        (self.phase, self.incoming) = (Phase::Drain, Incoming::EMPTY);
         self.begin_closing(now);
         Step::Continue
     }
 
     fn begin_closing(&mut self, now: Instant) {
         self.is_closing = true;
-        self.has_waited = false;
+        (self.topic, self.has_place) = (None, false);
         self.deadline = now + CLOSING_TIME;
     }
 

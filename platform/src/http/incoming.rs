@@ -3,10 +3,11 @@
 use super::BODY_BYTES;
 use super::app::App;
 use super::buffers::{INPUT_BYTES, USUAL_INPUT_BYTES};
+use super::chunks::{BadBody, Chunks};
 use super::reply::StatusCode;
 use super::request::{self, Found, Head, Request, Scan};
 
-/// The unanswered input of a connection. The bytes themselves are in the connection's buffer.
+/// The unanswered input of a connection. The bytes themselves are in the buffer.
 #[derive(Debug)]
 pub(super) struct Incoming {
     /// The unanswered input is `buffer[start..end]`. The current request is at its beginning.
@@ -19,6 +20,8 @@ pub(super) struct Incoming {
     head_bytes: usize,
     /// The length of the head, plus that of the body if the server reads the body.
     request_bytes: usize,
+    /// `None` unless the server reads a chunked body.
+    chunks: Option<Chunks>,
     /// `100 Continue` has been sent for this request.
     has_continued: bool,
     /// The method is `HEAD`, so the answer has no body. This is set before the request is parsed, because the answer to
@@ -48,12 +51,24 @@ impl Incoming {
         scan: Scan::START,
         head_bytes: 0,
         request_bytes: 0,
+        chunks: None,
         has_continued: false,
         head_only: false,
     };
 
     fn len(&self) -> usize {
         self.end - self.start
+    }
+
+    /// The unanswered input, at the end of a turn.
+    pub(super) fn bytes<'i>(&self, buffer: &'i [u8; INPUT_BYTES]) -> &'i [u8] {
+        &buffer[self.start..self.end]
+    }
+
+    /// Where the unanswered input belongs at the beginning of a turn.
+    pub(super) fn place<'i>(&mut self, buffer: &'i mut [u8; INPUT_BYTES]) -> &'i mut [u8] {
+        (self.start, self.end) = (0, self.len());
+        &mut buffer[..self.end]
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -72,7 +87,8 @@ impl Incoming {
     /// Returns the space for more input. To save memory, only a request with a long body uses more than the first
     /// [`USUAL_INPUT_BYTES`] of the buffer.
     pub(super) fn free_space<'i>(&mut self, buffer: &'i mut [u8; INPUT_BYTES]) -> &'i mut [u8] {
-        let end = self.needed.max(USUAL_INPUT_BYTES);
+        let end =
+            if self.chunks.is_some() { INPUT_BYTES } else { self.needed.max(USUAL_INPUT_BYTES) };
         if self.start > 0 && self.end >= end {
             buffer.copy_within(self.start..self.end, 0);
             (self.start, self.end) = (0, self.len());
@@ -87,11 +103,11 @@ impl Incoming {
 
     pub(super) fn find_request<'i>(
         &mut self,
-        buffer: &'i [u8; INPUT_BYTES],
+        buffer: &'i mut [u8; INPUT_BYTES],
         listener: usize,
         app: &impl App,
     ) -> Received<'i> {
-        let input = &buffer[self.start..self.end];
+        let input = &mut buffer[self.start..self.end];
         if self.head_bytes == 0 {
             self.head_only = input.trim_ascii_start().starts_with(b"HEAD ");
             match self.scan.find_end(input) {
@@ -103,13 +119,14 @@ impl Incoming {
                 Found::Wrong((status, why)) => return Received::Refused(status, why),
             }
         }
-        let mut head = match request::parse(&input[..self.head_bytes]) {
+        let (head, received) = input.split_at_mut(self.head_bytes);
+        let mut head = match request::parse(head) {
             Ok(head) => head,
             Err((status, why)) => return Received::Refused(status, why),
         };
         head.request.listener = listener;
         self.request_bytes = self.head_bytes;
-        if head.body_bytes == 0 {
+        if head.body_bytes == 0 && !head.is_chunked {
             return Received::Request(head);
         }
         let Some(limit) = app.body_limit(&head.request) else {
@@ -121,14 +138,29 @@ impl Incoming {
         if head.body_bytes > limit {
             return Received::BodyTooLarge(limit);
         }
-        let received = &input[self.head_bytes..];
-        if let Some(body) = received.get(..head.body_bytes) {
-            self.request_bytes += body.len();
-            head.request.body = body;
+        let has_begun = !received.is_empty();
+        let body_bytes = if head.is_chunked {
+            let chunks = self.chunks.get_or_insert(Chunks::START);
+            match chunks.decode(received, limit) {
+                Ok(len) => self.end = self.start + self.head_bytes + len,
+                Err(BadBody::TooLarge) => return Received::BodyTooLarge(limit),
+                Err(BadBody::Malformed) => {
+                    let why = "a chunk is malformed, or has extensions or trailers";
+                    return Received::Refused(StatusCode::BadRequest, why);
+                }
+            }
+            self.needed = self.end - self.start + 1;
+            chunks.is_complete().then_some(chunks.len)
+        } else {
+            self.needed = self.head_bytes + head.body_bytes;
+            (received.len() >= head.body_bytes).then_some(head.body_bytes)
+        };
+        if let Some(body_bytes) = body_bytes {
+            self.request_bytes += body_bytes;
+            head.request.body = &received[..body_bytes];
             return Received::Request(head);
         }
-        self.needed = self.head_bytes + head.body_bytes;
-        if !head.expects_continue || self.has_continued || !received.is_empty() {
+        if !head.expects_continue || self.has_continued || has_begun {
             return Received::Incomplete;
         }
         self.has_continued = true;

@@ -6,9 +6,9 @@
 //! From the socket to the application and back:
 //!
 //! - [`listener`]: where connections come from; [`bind`]: the Unix socket
-//! - [`server`]: the slots of the connections
+//! - [`server`]: gives the connections their turns; [`slots`]: finds those that need one
 //! - [`connection`]: one connection, with its [`transport`] and its [`buffers`]
-//! - [`incoming`]: finds a request in the input; [`request`]: parses it
+//! - [`incoming`]: finds a request in the input; [`request`]: parses it; [`chunks`]: decodes its body
 //! - [`app`]: what the server asks the application; [`next`]: what the application returns with each page
 //! - [`reply`]: the head and the framing of an answer; [`outgoing`]: sends it
 //! - [`text_buffer`]: a text of limited length; [`json`], [`template`]: write into it
@@ -32,10 +32,12 @@ pub mod text_buffer;
 
 mod app;
 mod buffers;
+mod chunks;
 mod connection;
 mod incoming;
 mod next;
 mod outgoing;
+mod slots;
 mod stats;
 mod transport;
 
@@ -43,10 +45,11 @@ pub use app::App;
 pub use bind::{Access, BindError, UnixSocket, bind_unix};
 pub use buffers::Buffers;
 pub use listener::Listener;
-pub use next::{Basis, Cursor, Next};
+pub use next::{Basis, Cursor, Next, Topic};
 pub use reply::{ContentType, Reply, StatusCode};
 pub use request::{ArgumentError, Request, Verb};
 pub use server::Server;
+pub use slots::{Slot, Slots};
 pub use stats::Stats;
 pub use template::{Values, fill, fill_form, none, show};
 pub use text_buffer::TextBuffer;
@@ -66,27 +69,33 @@ pub const BODY_BYTES: usize = 16_384;
 /// The largest size of one page of an answer, in bytes. This includes its framing.
 pub const PAGE_BYTES: usize = 4096;
 
-/// The most connections that are served at the same time. If one more client connects, the server closes a connection
-/// whose client has sent nothing, or has had an answer and waits for no other one. Without one, the new client gets the
-/// error `busy`.
-pub const SERVED: usize = 60;
+/// The most local connections. If one more client connects, the server closes one that has no place to wait. This limit
+/// and the next ones are smaller in tests, which have many servers in one process.
+pub const SERVED: usize = if cfg!(test) { 60 } else { 2_048 };
 
-/// How many served connections may have an answer that waits ([`Next::Wait`]).
-pub const WAITING: usize = 44;
+/// How many local connections have a place to wait for as long as they like ([`Next::Wait`]). All others have
+/// [`REQUEST_TIME`], so there is always room for a short request, such as the renewal of a lease.
+pub const WAITING: usize = if cfg!(test) { 44 } else { 2_000 };
 
-/// Further places to wait, for [urgent](App::is_urgent) requests of local clients.
-pub const URGENT: usize = 4;
+/// Like [`SERVED`], for guests. They take no room from local clients.
+pub const GUESTS: usize = if cfg!(test) { 6 } else { 64 };
 
-/// Room for further connections, which the server is about to close. It reads no more requests from them.
-pub const CLOSING: usize = 4;
+/// Like [`WAITING`], for guests.
+pub const GUESTS_WAITING: usize = if cfg!(test) { 4 } else { 48 };
+
+/// The most connections, and so the most descriptors that clients use.
+pub const SLOTS: usize = SERVED + GUESTS;
+
+/// Why a request gets no place to wait.
+pub const NO_PLACE: &str = "too many requests wait at this agent: the limit is 2000, or 48 over TCP, or less if it \
+                            lacks open files; try again";
 
 /// The time that a client has from the first byte of a request until it has read the answer. For the first request, the
-/// time begins when the connection is accepted. If the answer has to wait ([`Next::Wait`]), the time begins again with
+/// time begins when the connection is accepted. If the answer has a [place to wait](WAITING), the time begins again with
 /// each page.
 pub const REQUEST_TIME: midge::Duration = midge::Duration::from_secs(10);
 
-/// A new connection counts as idle if its client has sent nothing for this long. It is less than the time for which
-/// `midge lead` does without an answer.
+/// A new connection counts as idle if its client has sent nothing for this long.
 const FIRST_BYTE_TIME: midge::Duration = midge::Duration::from_millis(100);
 
 /// The time that a client has to read the last answer of a connection.
@@ -94,15 +103,3 @@ pub const CLOSING_TIME: midge::Duration = midge::Duration::from_secs(2);
 
 /// The most listeners of a server. Connections to the first listener are local, and all others are guests.
 pub const LISTENERS: usize = 3;
-
-/// How many served connections may be guests. The other places are kept for local clients.
-pub const GUESTS: usize = 6;
-
-/// How many guests may have an answer that waits.
-pub const GUESTS_WAITING: usize = 4;
-
-const SLOTS: usize = SERVED + CLOSING;
-const _: () = assert!(WAITING < SERVED, "the server answers requests while other answers wait");
-const _: () = assert!(GUESTS + WAITING + URGENT < SERVED, "a place is left for a local client");
-const _: () = assert!(GUESTS_WAITING < WAITING, "a place to wait is left for a local client");
-const _: () = assert!(SLOTS <= 64, "`Server::ready` has 64 bits");

@@ -25,12 +25,22 @@ pub enum Next {
     /// The server calls [`App::resume`](super::App::resume) for another page after
     /// [`Server::wake`](super::Server::wake), and at this instant at the latest. This page may be empty.
     ///
-    /// If an answer may have to wait after a later page, return `Wait` for its first page, too. The server then
-    /// reserves one of the [`WAITING`](super::WAITING) places for the whole answer. If none is free, the client gets
-    /// the error `busy` instead of the first page.
+    /// With its first `Wait`, an answer gets one of the [`WAITING`](super::WAITING) places if one is free. Without a
+    /// place, it may wait only within its [`REQUEST_TIME`](super::REQUEST_TIME), and otherwise gets the error `busy`.
     Wait(Cursor, Instant),
     /// The application cannot write the rest of the answer, so the server closes the connection.
     Lost,
+}
+
+/// What an answer waits for. The application wakes only the answers that a change concerns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Topic {
+    /// Any change. This is the default.
+    Changes,
+    /// New entries of a feed.
+    Feed,
+    /// News for this answer alone: see [`Server::wake_slots`](super::Server::wake_slots).
+    Own,
 }
 
 /// A fact that a page relies on, for example that this node leads. Right before the server sends the page, it asks

@@ -1,14 +1,16 @@
 //! The output of a connection. An answer consists of pages, and the server sends one page at a time.
 
 use core::fmt;
+use core::ops::Range;
 
 use super::PAGE_BYTES;
 use super::app::App;
 use super::next::{Basis, Cursor, Next};
 use super::reply::{self, Client, ContentType, Framing, StatusCode, Written};
+use super::slots::Slot;
 use super::transport::{Step, Transport};
 
-/// The state of the page that is being sent. Its text is in the buffer of the connection.
+/// The state of the page that is being sent. Its text is in the buffer.
 #[derive(Debug)]
 pub(super) struct Outgoing {
     client: Client,
@@ -89,8 +91,9 @@ impl Outgoing {
         why: &dyn fmt::Display,
     ) {
         self.client = Client { speaks_http_1_0: false, head_only, close: true };
-        let (written, ()) =
-            reply::compose(buffer, false, |reply| reply.error(status, ContentType::Json, why));
+        let (written, ()) = reply::compose(buffer, false, Slot(0), |reply| {
+            reply.error(status, ContentType::Json, why)
+        });
         (self.start, self.end) = reply::frame(buffer, &written, Framing::Sized, self.client, true);
         self.next = Next::Done;
         (self.basis, self.if_unsent) = (None, None);
@@ -101,6 +104,15 @@ impl Outgoing {
         let text = b"HTTP/1.1 100 Continue\r\n\r\n";
         buffer[..text.len()].copy_from_slice(text);
         (self.start, self.end) = (0, text.len());
+    }
+
+    /// Where the unsent part of the page is in the buffer.
+    pub(super) fn unsent(&self) -> Range<usize> {
+        self.start..self.end
+    }
+
+    pub(super) fn has_head(&self) -> bool {
+        self.has_head
     }
 
     pub(super) fn is_sent(&self) -> bool {

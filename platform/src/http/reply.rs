@@ -3,7 +3,8 @@
 use core::fmt;
 
 use super::PAGE_BYTES;
-use super::next::{Basis, Cursor};
+use super::next::{Basis, Cursor, Topic};
+use super::slots::Slot;
 use super::template::{Values, fill_form, show};
 use super::text_buffer::TextBuffer;
 
@@ -186,19 +187,29 @@ pub struct Reply<'a> {
     /// cursor.
     if_unsent: Option<Cursor>,
     may_wait: bool,
+    slot: Slot,
+    topic: Topic,
 }
 
 impl<'a> Reply<'a> {
     #[inline(never)]
-    fn new(output: &'a mut [u8; PAGE_BYTES], may_wait: bool) -> Self {
+    fn new(output: &'a mut [u8; PAGE_BYTES], may_wait: bool, slot: Slot) -> Self {
         let page = TextBuffer::new(&mut output[BEFORE..PAGE_BYTES - BEHIND]);
-        Self { page, start: None, basis: None, if_unsent: None, may_wait }
+        Self {
+            page,
+            start: None,
+            basis: None,
+            if_unsent: None,
+            may_wait,
+            slot,
+            topic: Topic::Changes,
+        }
     }
 
     #[inline(never)]
     fn written(&self) -> Written {
         Written {
-            may_wait: self.may_wait,
+            topic: self.topic,
             start: self.start,
             basis: self.basis,
             if_unsent: self.if_unsent,
@@ -274,8 +285,18 @@ impl<'a> Reply<'a> {
         self.if_unsent = Some(cursor);
     }
 
-    /// Whether the answer may wait, because one of the [`WAITING`](super::WAITING) places is free for it. Check this
-    /// before you start an action whose result the answer has to wait for.
+    /// Says what the answer waits for after this page.
+    pub fn wait_for(&mut self, topic: Topic) {
+        self.topic = topic;
+    }
+
+    /// The slot of the client's connection.
+    pub fn slot(&self) -> Slot {
+        self.slot
+    }
+
+    /// Whether the answer may wait for long, because one of the [`WAITING`](super::WAITING) places is free for it.
+    /// Check this before you start an action whose result may take long.
     pub fn may_wait(&self) -> bool {
         self.may_wait
     }
@@ -315,7 +336,7 @@ pub(super) struct Written {
     start: Option<Start>,
     pub(super) basis: Option<Basis>,
     pub(super) if_unsent: Option<Cursor>,
-    pub(super) may_wait: bool,
+    pub(super) topic: Topic,
     len: usize,
     overfull: bool,
 }
@@ -342,9 +363,10 @@ impl Written {
 pub(super) fn compose<T>(
     output: &mut [u8; PAGE_BYTES],
     may_wait: bool,
+    slot: Slot,
     write: impl FnOnce(&mut Reply<'_>) -> T,
 ) -> (Written, T) {
-    let mut reply = Reply::new(output, may_wait);
+    let mut reply = Reply::new(output, may_wait, slot);
     let result = write(&mut reply);
     (reply.written(), result)
 }

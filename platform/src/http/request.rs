@@ -204,7 +204,9 @@ pub(super) struct Head<'a> {
     pub(super) close: bool,
     /// The client waits for `100 Continue` before it sends the body.
     pub(super) expects_continue: bool,
+    /// The value of `Content-Length`.
     pub(super) body_bytes: usize,
+    pub(super) is_chunked: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -282,6 +284,7 @@ pub(super) fn parse(mut rest: &[u8]) -> Result<Head<'_>, Wrong> {
         close: fields.close || (speaks_http_1_0 && !fields.keep),
         expects_continue: fields.expects && !speaks_http_1_0,
         body_bytes: fields.body_bytes.unwrap_or(0),
+        is_chunked: fields.is_chunked,
     })
 }
 
@@ -318,6 +321,7 @@ struct Fields {
     keep: bool,
     expects: bool,
     body_bytes: Option<usize>,
+    is_chunked: bool,
 }
 
 impl Fields {
@@ -329,6 +333,10 @@ impl Fields {
             }
             header.check()?;
             fields.take(&header)?;
+        }
+        // RFC 9112 section 6.1.
+        if fields.is_chunked && (fields.body_bytes.is_some() || speaks_http_1_0) {
+            return Err(bad("a chunked request needs HTTP/1.1, and no Content-Length"));
         }
         // RFC 9112 section 3.2: a request has one `Host`. HTTP/1.0 may omit it.
         match fields.hosts {
@@ -355,8 +363,12 @@ impl Fields {
             let length = parse_number(header.value).ok_or(bad("Content-Length is not a number"))?;
             self.body_bytes = Some(usize::try_from(length).unwrap_or(usize::MAX));
         } else if is("transfer-encoding") {
-            let what = "send the body with Content-Length, not chunked";
-            return Err((StatusCode::NotImplemented, what));
+            if !same_word(header.value, b"chunked") {
+                return Err((StatusCode::NotImplemented, "the only Transfer-Encoding is chunked"));
+            }
+            if core::mem::replace(&mut self.is_chunked, true) {
+                return Err(bad("Transfer-Encoding is given more than once"));
+            }
         } else if is("expect") {
             if !same_word(header.value, b"100-continue") {
                 return Err((StatusCode::Expectation, "only Expect: 100-continue is understood"));

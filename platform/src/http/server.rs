@@ -1,17 +1,20 @@
 //! Accepts connections, gives them turns, and closes them if they take too long.
 
+use core::fmt;
+
 use midge::{Duration, Instant};
 use nix::errno::Errno;
 
 use super::app::App;
-use super::buffers::Buffers;
-use super::connection::{Connection, Turn};
+use super::buffers::{Buffers, SHARE};
+use super::connection::{Connection, Rank, Turn};
 use super::listener::Listener;
+use super::next::Topic;
+use super::slots::{Slot, Slots};
 use super::stats::Stats;
 use super::transport::Step;
-use super::{GUESTS, GUESTS_WAITING, LISTENERS, SERVED, SLOTS, URGENT, WAITING};
+use super::{GUESTS, GUESTS_WAITING, LISTENERS, SERVED, SLOTS, WAITING};
 use crate::poll::{Event, Interest, Poll, Token};
-use crate::socket::Socket;
 
 /// A server for one or more listeners. Connections to the first listener are local, and all others are
 /// [guests](GUESTS).
@@ -24,16 +27,38 @@ pub struct Server<'b, L: Listener> {
     /// The token of the first listener. The tokens of the other listeners follow, then those of the slots.
     first_token: usize,
     pub(super) memory: &'b mut Buffers,
-    /// One bit for each slot. It is 1 if the connection may have something to do.
-    ready: u64,
-    /// The slot that has the first turn in the next run.
-    first_slot: usize,
+    /// Of local clients, and of guests.
+    rooms: [Room; 2],
+    /// The slots at which the turns of [`Buffers::ready`] and of [`Buffers::crowd`] go on.
+    next_turns: [usize; 2],
     /// One bit for each listener. It is 1 if the listener may have a connection to accept.
     accepting: u8,
     /// When to accept again after a failure.
     retry_at: Option<Instant>,
     stats: Stats,
 }
+
+/// The connections of one kind of clients, and their limits.
+#[derive(Debug)]
+struct Room {
+    served: usize,
+    most_served: usize,
+    waiting: usize,
+    most_waiting: usize,
+}
+
+impl Room {
+    /// With fewer `descriptors` than [`SLOTS`], all limits shrink alike.
+    fn new(served: usize, waiting: usize, descriptors: usize) -> Self {
+        let shrink = |limit| limit * descriptors.min(SLOTS) / SLOTS;
+        let most_served = shrink(served).max(4);
+        let most_waiting = shrink(waiting).clamp(2, most_served - 2);
+        Self { served: 0, most_served, waiting: 0, most_waiting }
+    }
+}
+
+/// The most turns that one run gives to [`Buffers::ready`], and to [`Buffers::crowd`].
+const TURNS: [usize; 2] = [64, 8];
 
 /// The most connections that one run accepts from each listener.
 const ACCEPTS: usize = 8;
@@ -73,12 +98,21 @@ impl<'b, L: Listener> Server<'b, L> {
             listeners,
             first_token: first.0,
             memory,
-            ready: 0,
-            first_slot: 0,
+            rooms: Self::rooms(SLOTS),
+            next_turns: [0; 2],
             accepting: ALL_LISTENERS,
             retry_at: None,
             stats: Stats::default(),
         })
+    }
+
+    fn rooms(descriptors: usize) -> [Room; 2] {
+        [Room::new(SERVED, WAITING, descriptors), Room::new(GUESTS, GUESTS_WAITING, descriptors)]
+    }
+
+    /// Lets clients use only about this many descriptors. Call this before the first run.
+    pub fn limit_descriptors(&mut self, descriptors: usize) {
+        self.rooms = Self::rooms(descriptors);
     }
 
     /// The listener for local connections.
@@ -108,45 +142,51 @@ impl<'b, L: Listener> Server<'b, L> {
         };
         if let Some(Some(connection)) = self.memory.connections.get_mut(slot) {
             connection.handle_event(event);
-            self.ready |= 1 << slot;
+            self.memory.ready.set(slot, true);
         }
     }
 
-    /// Makes the next [`run`](Self::run) call the application for every answer that [waits](super::Next::Wait).
+    /// Makes the next runs call the application for every answer that [waits](super::Next::Wait).
     pub fn wake(&mut self) {
-        for (slot, connection) in self.memory.connections.iter_mut().enumerate() {
-            if connection.as_mut().is_some_and(Connection::wake) {
-                self.ready |= 1 << slot;
-            }
-        }
+        [Topic::Changes, Topic::Feed, Topic::Own].into_iter().for_each(|it| self.wake_topic(it));
     }
 
-    /// Accepts connections, and gives a short turn to each connection that is ready. Returns `true` if there is still
-    /// something to do.
+    /// Like [`wake`](Self::wake), for the answers that wait for this topic.
+    pub fn wake_topic(&mut self, topic: Topic) {
+        let Buffers { crowd, woken, topics, .. } = &mut *self.memory;
+        crowd.add_all(&topics[topic as usize]);
+        woken.add_all(&topics[topic as usize]);
+    }
+
+    /// Like [`wake`](Self::wake), for the answers in these slots.
+    pub fn wake_slots(&mut self, slots: &Slots) {
+        self.memory.ready.add_all(slots);
+        self.memory.woken.add_all(slots);
+    }
+
+    /// Gives a short turn to some of the connections that are ready, and accepts connections. Returns `true` if there
+    /// is still something to do.
     #[must_use]
     pub fn run<A: App>(&mut self, now: Instant, poll: &Poll, app: &mut A) -> bool {
-        self.expire(now, app);
         self.close_abandoned(app);
-        self.serve_draining(now, poll, app);
-        self.accept_all(now, poll);
-        let first = self.first_slot;
-        self.first_slot = (first + 1) % SLOTS;
-        for slot in (first..SLOTS).chain(0..first) {
-            if self.ready & 1 << slot != 0 {
-                self.serve(slot, now, poll, app);
-            }
+        while let Some((deadline, slot)) = self.memory.deadlines.first()
+            && deadline <= now
+        {
+            self.memory.deadlines.set(slot, Instant::FAR_FUTURE);
+            self.memory.ready.set(slot, true);
         }
-        self.ready != 0 || self.accepting != 0
+        // The crowd comes first, so that a connection which joins it in this run has no second turn.
+        self.serve_queue(true, now, poll, app);
+        self.serve_queue(false, now, poll, app);
+        self.accept_all(now, poll, app);
+        !self.memory.ready.is_empty() || !self.memory.crowd.is_empty() || self.accepting != 0
     }
 
     /// When [`run`](Self::run) is due even if no event comes.
     #[must_use]
     pub fn poll_timeout(&self) -> Option<Instant> {
-        let mut first = self.retry_at.unwrap_or(Instant::FAR_FUTURE);
-        for connection in self.memory.connections.iter().flatten() {
-            first = first.min(connection.deadline());
-        }
-        (first < Instant::FAR_FUTURE).then_some(first)
+        let first = self.memory.deadlines.first().map(|(deadline, _)| deadline);
+        first.into_iter().chain(self.retry_at).min()
     }
 
     /// The counters.
@@ -154,28 +194,53 @@ impl<'b, L: Listener> Server<'b, L> {
         self.stats
     }
 
+    /// Gives turns in the order of the slots, and goes on where the last run has stopped.
+    fn serve_queue<A: App>(&mut self, is_crowd: bool, now: Instant, poll: &Poll, app: &mut A) {
+        let queue = usize::from(is_crowd);
+        let mut from = core::mem::take(&mut self.next_turns[queue]);
+        for _ in 0..TURNS[queue] {
+            let slots = if is_crowd { &self.memory.crowd } else { &self.memory.ready };
+            let Some(slot) = slots.next(from) else { return };
+            self.serve(slot, now, poll, app);
+            from = slot + 1;
+        }
+        self.next_turns[queue] = from;
+    }
+
     fn serve<A: App>(&mut self, slot: usize, now: Instant, poll: &Poll, app: &mut A) {
         let token = self.token(slot);
-        let (waiting, guests) = self.count(Connection::has_waited);
-        let Some(Some(connection)) = self.memory.connections.get_mut(slot) else {
-            self.ready &= !(1 << slot);
-            return;
-        };
-        let has_place = waiting < WAITING && (!connection.is_guest() || guests < GUESTS_WAITING);
-        let mut turn = Turn {
-            app,
-            now,
-            has_place: has_place || connection.has_waited(),
-            has_urgent_place: waiting < WAITING + URGENT && !connection.is_guest(),
-            stats: &mut self.stats,
-        };
-        match connection.take_turn(&mut self.memory.buffers[slot], &mut turn) {
-            Step::Continue => {}
-            Step::Block => {
-                connection.watch_output(poll, token);
-                self.ready &= !(1 << slot);
-            }
-            Step::Close => self.close(slot, app),
+        let Buffers { buffer, blocks, connections, ready, crowd, woken, .. } = &mut *self.memory;
+        ready.set(slot, false);
+        crowd.set(slot, false);
+        let is_woken = woken.set(slot, false);
+        let Some(Some(connection)) = connections.get_mut(slot) else { return };
+        if is_woken {
+            connection.wake();
+        }
+        let room = &mut self.rooms[usize::from(connection.is_guest())];
+        room.waiting -= usize::from(connection.has_place());
+        let may_wait = room.waiting < room.most_waiting;
+        let mut turn = Turn { app, now, slot: Slot(slot as u16), may_wait, stats: &mut self.stats };
+        connection.load(buffer, blocks);
+        let step = connection.take_turn(buffer, &mut turn);
+        room.waiting += usize::from(connection.has_place());
+        if step == Step::Close {
+            connection.abandon(buffer, app);
+            return self.remove(slot);
+        }
+        connection.store(buffer, blocks);
+        connection.watch_output(poll, token);
+        crowd.set(slot, step == Step::Continue);
+        let (deadline, topic) = (connection.deadline(), connection.topic());
+        self.schedule(slot, deadline, topic);
+        self.free_blocks(app);
+    }
+
+    /// Notes when a slot needs its next turn, and what wakes it earlier.
+    fn schedule(&mut self, slot: usize, deadline: Instant, topic: Option<Topic>) {
+        self.memory.deadlines.set(slot, deadline);
+        for (at, slots) in self.memory.topics.iter_mut().enumerate() {
+            slots.set(slot, topic.is_some_and(|topic| topic as usize == at));
         }
     }
 
@@ -183,69 +248,61 @@ impl<'b, L: Listener> Server<'b, L> {
         Token(self.first_token + LISTENERS + slot)
     }
 
-    /// Closes a connection. Calls [`App::abandon`] if the client does not get the rest of an answer.
-    fn close(&mut self, slot: usize, app: &mut impl App) {
-        if let Some(connection) = &self.memory.connections[slot] {
-            connection.abandon(&self.memory.buffers[slot], app);
-        }
+    /// Closes a connection between its turns. Calls [`App::abandon`] if the client does not get the rest of an answer.
+    /// With a `limit`, the client gets the error `busy` if that is possible.
+    fn close(&mut self, slot: usize, limit: Option<&dyn fmt::Display>, app: &mut impl App) {
+        let Buffers { buffer, blocks, connections, .. } = &mut *self.memory;
+        let Some(connection) = &mut connections[slot] else { return };
+        connection.load(buffer, blocks);
+        connection.abandon(buffer, app);
+        self.stats.busy += u64::from(limit.is_some_and(|why| connection.send_busy(buffer, why)));
         self.remove(slot);
     }
 
-    /// Counts the connections for which `is_counted` holds, and the guests among them.
-    fn count(&self, is_counted: fn(&Connection) -> bool) -> (usize, usize) {
-        let (mut all, mut guests) = (0, 0);
-        for connection in self.memory.connections.iter().flatten() {
-            if is_counted(connection) {
-                all += 1;
-                guests += usize::from(connection.is_guest());
-            }
-        }
-        (all, guests)
-    }
-
+    /// Frees the slot of a connection that keeps no blocks.
     fn remove(&mut self, slot: usize) {
-        self.memory.connections[slot] = None;
-        self.ready &= !(1 << slot);
-    }
-
-    fn expire(&mut self, now: Instant, app: &mut impl App) {
-        for slot in 0..self.memory.connections.len() {
-            let Some(connection) = &mut self.memory.connections[slot] else { continue };
-            if connection.deadline() > now {
-                continue;
-            }
-            if !connection.is_waiting() && !connection.is_closing() {
-                self.stats.timeouts += 1;
-            }
-            match connection.expire(&mut self.memory.buffers[slot], now) {
-                Step::Close => self.close(slot, app),
-                Step::Continue | Step::Block => self.ready |= 1 << slot,
-            }
+        if let Some(connection) = self.memory.connections[slot].take() {
+            let room = &mut self.rooms[usize::from(connection.is_guest())];
+            room.served -= 1;
+            room.waiting -= usize::from(connection.has_place());
         }
+        self.memory.free.set(slot, true);
+        self.schedule(slot, Instant::FAR_FUTURE, None);
     }
 
-    /// Closes connections whose clients have gone while an answer waited. This frees their [`WAITING`] places and their
-    /// locks for new requests, which the server handles later in the same run.
+    /// Closes connections whose clients have gone. This frees their places and their locks for new requests, which the
+    /// server handles later in the same run.
     fn close_abandoned(&mut self, app: &mut impl App) {
-        for slot in 0..self.memory.connections.len() {
-            if self.memory.connections[slot].as_ref().is_some_and(Connection::is_abandoned) {
-                self.close(slot, app);
+        let mut from = 0;
+        while let Some(slot) = self.memory.ready.next(from) {
+            if matches!(self.memory.connections.get(slot), Some(Some(it)) if it.is_abandoned()) {
+                self.close(slot, None, app);
             }
+            from = slot + 1;
         }
     }
 
-    /// Gives a turn to connections that only wait for their clients to close them. So a client that connects again at
-    /// once gets the same buffers, and the agent needs no further memory.
-    fn serve_draining<A: App>(&mut self, now: Instant, poll: &Poll, app: &mut A) {
-        for slot in 0..self.memory.connections.len() {
-            let connection = self.memory.connections[slot].as_ref();
-            if self.ready & 1 << slot != 0 && connection.is_some_and(Connection::is_draining) {
-                self.serve(slot, now, poll, app);
-            }
+    /// The slot of the connection with the lowest rank, of those that have one.
+    fn lowest<R: Ord + Copy>(&self, rank: impl Fn(&Connection) -> Option<R>) -> Option<(R, usize)> {
+        let slots = self.memory.connections.iter().enumerate();
+        slots.filter_map(|(slot, connection)| Some((rank(connection.as_ref()?)?, slot))).min()
+    }
+
+    /// Makes sure that the next connection can keep its bytes. Closes connections that have more than their share:
+    /// first those that the server waits for, and of those the largest.
+    fn free_blocks(&mut self, app: &mut impl App) {
+        while self.memory.blocks.are_short()
+            && let Some((_, slot)) = self.lowest(|it| {
+                (it.kept_blocks() > SHARE).then(|| (it.is_waiting(), usize::MAX - it.kept_blocks()))
+            })
+        {
+            self.stats.evicted += 1;
+            let why = "unfinished requests fill the limit of 1 MiB at this agent; try again";
+            self.close(slot, Some(&why), app);
         }
     }
 
-    fn accept_all(&mut self, now: Instant, poll: &Poll) {
+    fn accept_all<A: App>(&mut self, now: Instant, poll: &Poll, app: &mut A) {
         if self.retry_at.is_some_and(|retry_at| retry_at <= now) {
             self.retry_at = None;
             self.accepting = ALL_LISTENERS;
@@ -253,17 +310,17 @@ impl<'b, L: Listener> Server<'b, L> {
         for listener in 0..LISTENERS {
             for _ in 0..ACCEPTS {
                 if self.accepting & 1 << listener != 0 {
-                    self.accept(listener, now, poll);
+                    self.accept(listener, now, poll, app);
                 }
             }
         }
     }
 
-    fn accept(&mut self, listener: usize, now: Instant, poll: &Poll) {
+    fn accept<A: App>(&mut self, listener: usize, now: Instant, poll: &Poll, app: &mut A) {
         let accepted =
             self.listeners[listener].as_ref().map_or(Err(Errno::EAGAIN), Listener::accept);
         match accepted {
-            Ok(socket) => self.admit(socket, listener, now, poll),
+            Ok(socket) => self.admit(Connection::new(socket, listener, now), now, poll, app),
             Err(Errno::EAGAIN) => self.accepting &= !(1 << listener),
             Err(Errno::EINTR | Errno::ECONNABORTED) => {}
             Err(_) => {
@@ -274,67 +331,37 @@ impl<'b, L: Listener> Server<'b, L> {
         }
     }
 
-    /// Gives a new connection a slot. If the server cannot serve one more connection, the client only gets the error
-    /// `busy`.
-    fn admit(&mut self, socket: Socket, listener: usize, now: Instant, poll: &Poll) {
+    /// Gives a new connection a slot, and its first turn.
+    fn admit<A: App>(&mut self, connection: Connection, now: Instant, poll: &Poll, app: &mut A) {
         self.stats.connections += 1;
-        let mut connection = Connection::new(socket, listener, now);
-        let is_refused = !self.make_place(connection.is_guest(), now);
-        let Some(slot) = self.free_slot() else { return };
-        if is_refused {
-            self.stats.busy += 1;
-            connection.refuse(&mut self.memory.buffers[slot], now);
-        }
+        let is_guest = connection.is_guest();
+        self.make_room(is_guest, now, app);
+        let Buffers { connections, free, .. } = &*self.memory;
+        let slot = free.next(0).unwrap_or(connections.len());
         if connection.watch(poll, self.token(slot)).is_err() {
             self.stats.accept_errors += 1;
             return;
         }
+        if !self.memory.free.set(slot, false) {
+            // There are as many slots as the rooms have together.
+            let _ = self.memory.connections.push(None);
+        }
         self.memory.connections[slot] = Some(connection);
-        self.ready |= 1 << slot;
+        self.rooms[usize::from(is_guest)].served += 1;
+        self.serve(slot, now, poll, app);
     }
 
-    /// Makes sure that one more connection can be served, if necessary by evicting another one. Returns `false` if the
-    /// new connection cannot be served.
-    fn make_place(&mut self, is_guest: bool, now: Instant) -> bool {
-        let (served, guests) = self.count(|connection| !connection.is_closing());
-        if is_guest && guests >= GUESTS {
-            return self.evict(true, now);
+    /// If the room is full, closes the oldest connection of the lowest [`Rank`] that has no place to wait. There is
+    /// one, because a room has fewer places than connections. So no client can keep a new one out.
+    fn make_room(&mut self, is_guest: bool, now: Instant, app: &mut impl App) {
+        let Room { served, most_served, .. } = self.rooms[usize::from(is_guest)];
+        if served == most_served
+            && let Some(((rank, _), slot)) = self
+                .lowest(|it| (it.is_guest() == is_guest && !it.has_place()).then(|| it.rank(now)))
+        {
+            self.stats.evicted += u64::from(rank != Rank::Draining);
+            let why = format_args!("this agent is at its limit of {served} connections; try again");
+            self.close(slot, (rank == Rank::Active).then_some(&why), app);
         }
-        served < SERVED || self.evict(false, now)
-    }
-
-    /// Closes the connection with the lowest [rank](Connection::eviction_rank). Returns `false` if none may be closed.
-    fn evict(&mut self, only_guests: bool, now: Instant) -> bool {
-        let mut lowest = None;
-        for (slot, connection) in self.memory.connections.iter().enumerate() {
-            let Some(connection) = connection else { continue };
-            let Some(rank) = connection.eviction_rank(now) else { continue };
-            let is_candidate = connection.is_guest() || !only_guests;
-            if is_candidate && lowest.is_none_or(|(least, _)| rank < least) {
-                lowest = Some((rank, slot));
-            }
-        }
-        let Some((_, slot)) = lowest else { return false };
-        self.remove(slot);
-        self.stats.evicted += 1;
-        true
-    }
-
-    /// Returns the lowest free slot. If no slot is free, removes the closing connection with the least time left, and
-    /// returns its slot. There is such a connection, because the server serves only [`SERVED`] connections and has more
-    /// slots.
-    fn free_slot(&mut self) -> Option<usize> {
-        let (mut oldest, mut first) = (None, Instant::FAR_FUTURE);
-        for (slot, connection) in self.memory.connections.iter().enumerate() {
-            let Some(connection) = connection else { return Some(slot) };
-            if connection.is_closing() && connection.deadline() < first {
-                (oldest, first) = (Some(slot), connection.deadline());
-            }
-        }
-        if self.memory.connections.push(None).is_ok() {
-            return Some(self.memory.connections.len() - 1);
-        }
-        self.remove(oldest?);
-        oldest
     }
 }

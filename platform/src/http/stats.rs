@@ -13,7 +13,7 @@ pub struct Stats {
     pub timeouts: u64,
     /// Connections and requests that got the error `busy`: the server or the application could not take one more.
     pub busy: u64,
-    /// Connections that were closed to make room for new ones.
+    /// Connections that were closed to make room for others.
     pub evicted: u64,
     /// Connections that could not be accepted.
     pub accept_errors: u64,

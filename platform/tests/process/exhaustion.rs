@@ -1,9 +1,7 @@
 //! The leader goes on working when other work uses up a resource of its agent.
 
 use std::fs::{self, File};
-use std::io::{Read, Write};
 use std::net::UdpSocket;
-use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
@@ -12,6 +10,7 @@ use midge_agent::http::WAITING;
 use nix::unistd::{Pid, geteuid};
 
 use crate::electing::{Council, LONG_LEASE, voters_at};
+use crate::harness::crowd::{crowd, head};
 use crate::harness::{
     Agent, Directory, Options, Running, binary, command_of, eventually, limit_descriptors, midge,
     request, run, stderr, write_program,
@@ -49,13 +48,7 @@ fn heartbeats_to_a_machine_that_is_off_do_not_hold_up_the_others() {
 fn job_starts_although_streams_have_all_places_to_wait() {
     let council = Council::found(3, LONG_LEASE);
     let leader = &council.agents[council.leader_after(0).agent];
-    let follow = |_| {
-        let mut stream = UnixStream::connect(leader.api()).unwrap();
-        stream.write_all(b"GET /v1/events HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-        stream.read_exact(&mut [0]).unwrap();
-        stream
-    };
-    let _streams: Vec<_> = (0..WAITING).map(follow).collect();
+    let _streams = crowd(leader, WAITING, &head("GET /v1/events"));
     assert_eq!(request(leader.api(), "GET", "/v1/events").unwrap().0, 503);
     let job = midge(&["lead", "--api", leader.api().to_str().unwrap(), "--wait=60", "--", "true"]);
     assert!(job.status.success(), "{}", stderr(&job));
@@ -66,10 +59,12 @@ fn job_starts_although_streams_have_all_places_to_wait() {
 fn agent_with_few_descriptors_says_so_and_does_not_blame_its_address() {
     in_network(DEFAULT_ROUTE, || {
         let directory = Directory::new();
-        let program = starter(&directory, "ulimit -S -n 64; exec");
+        let program = starter(&directory, "ulimit -n 64; exec");
         let agent =
             Agent::start(&Options { program, bind: "10.1.0.2:6434".into(), ..Options::default() });
-        agent.wait_for_log(&["open_files=64 ", "raise `ulimit -n` to 256"]);
+        agent.wait_for_log(&["open_files=64 ", "raise `ulimit -n` to 2560"]);
+        let _streams = crowd(&agent, 100, &head("GET /v1/events"));
+        assert_eq!(agent.get("/v1/stats").unwrap()["api_accept_errors"], 0);
         limit_descriptors(Pid::from_raw(agent.pid() as i32), 0);
         // The agent checks its address every 2 s.
         thread::sleep(Duration::from_secs(5));

@@ -100,15 +100,3 @@ fn change_that_would_overwrite_a_tag_is_refused_with_its_cause() {
     drop(holder);
     wait_for_tag(&agent, &agent, "role", None);
 }
-
-#[test]
-fn holder_beyond_the_limit_is_refused_until_another_one_has_gone() {
-    let agent = Agent::start(&Options::default());
-    let mut holders: Vec<_> = (0..32).map(|n| hold(&agent, &format!("k{n}=1")).unwrap()).collect();
-    let (status, body) = hold(&agent, "next=1").unwrap_err();
-    assert!(status == 503 && body.contains("32 clients"), "{status} {body}");
-    assert_eq!(own_tag(&agent, "next"), None);
-    holders.remove(7);
-    wait_for_tag(&agent, &agent, "k7", None);
-    hold(&agent, "next=1").unwrap();
-}

@@ -1,15 +1,14 @@
 //! Datagrams that no member has sent, and clients that occupy the API.
 
-use std::io::{Read, Write};
 use std::net::UdpSocket;
-use std::os::unix::net::UnixStream;
 
 use midge::Address;
 use midge::limits::MTU_BYTES;
 use midge::rng::Rng;
-use midge_agent::http::SERVED;
+use midge_agent::http::WAITING;
 
 use crate::flood::hello;
+use crate::harness::crowd::{crowd, head, next_page};
 use crate::harness::{
     Agent, Options, cluster, cluster_with, eventually, wait_for_names, wait_for_one_view,
 };
@@ -124,14 +123,9 @@ fn unverified_sender_is_not_listed_and_gets_no_more_bytes_than_it_sends() {
 #[test]
 fn refused_clients_are_counted_and_logged_once_a_minute() {
     let agent = Agent::start(&Options::default());
-    let connect = || UnixStream::connect(agent.api()).expect("the agent listens");
-    let mut slow: Vec<_> = (0..SERVED).map(|_| connect()).collect();
-    for stream in &mut slow {
-        stream.write_all(b"GET /hel").unwrap();
-    }
+    let _waiting = crowd(&agent, WAITING, &head("GET /v1/events"));
     for _ in 0..5 {
-        let mut answer = String::new();
-        connect().read_to_string(&mut answer).unwrap();
+        let answer = next_page(&crowd(&agent, 1, &head("GET /v1/events"))[0]);
         assert!(answer.starts_with("HTTP/1.1 503 "), "{answer}");
     }
     let dump = agent.dump();

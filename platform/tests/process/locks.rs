@@ -1,14 +1,11 @@
 //! Locks that clients take through the APIs of real agents.
 
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::Shutdown;
-use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
-use nix::sys::socket::{MsgFlags, recv};
 use serde_json::Value;
 
 use crate::electing::{Council, LONG_LEASE, hosts, voter};
@@ -237,44 +234,6 @@ fn released_lock_passes_on_at_once() {
             taken
         });
     }
-}
-
-#[test]
-fn clients_are_refused_when_too_many_wait() {
-    let council = cluster();
-    let agent = &council.agents[0];
-    let token = take(agent, "a");
-    let mut waiting = Vec::new();
-    for _ in 0..50 {
-        let mut stream = UnixStream::connect(agent.api()).unwrap();
-        write!(stream, "PUT /v1/locks/a?wait=3600&ttl=3600 HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
-        waiting.push(stream);
-    }
-    eventually("some clients are refused", || {
-        let busy = waiting.iter().filter(|stream| {
-            stream.set_nonblocking(true).unwrap();
-            let mut space = [0; 512];
-            let read = recv(stream.as_raw_fd(), &mut space, MsgFlags::MSG_PEEK);
-            read.is_ok_and(|bytes| String::from_utf8_lossy(&space[..bytes]).contains("busy"))
-        });
-        let busy = busy.count();
-        // Of the 50 clients, 36 may wait. The agent refuses the other 14.
-        if busy == 14 { Ok(()) } else { Err(format!("{busy} are refused")) }
-    });
-    assert!(agent.get("/v1/leader?confirm=1").is_ok(), "other requests are served");
-    assert_eq!(try_take(agent, "free").0, 200, "a client that does not wait is served");
-    // A process that another test starts has copies of the sockets for a moment. After a mere `drop`, a client could
-    // thus still get the lock, and hold it for an hour (`ttl=3600`). `shutdown` ends the connection for all copies.
-    for stream in &waiting {
-        stream.shutdown(Shutdown::Both).unwrap();
-    }
-    // The agent may notice that a client has gone only when it answers that client. It then releases the lock.
-    let (_, answer) = ask(agent, "DELETE", &format!("a?token={token}"));
-    assert_eq!(answer["released"], true, "{answer}");
-    eventually("the lock is free", || match try_take(&council.agents[1], "a") {
-        (200, _) => Ok(()),
-        (_, answer) => Err(answer.to_string()),
-    });
 }
 
 #[test]

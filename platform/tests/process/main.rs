@@ -3,6 +3,7 @@
 //! `MIDGE_BIN` names the binary. The default is the one that cargo has built.
 
 mod bad_input;
+mod busy;
 mod changed_address;
 mod claim;
 mod claim_store;

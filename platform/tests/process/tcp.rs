@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{SocketAddrV4, TcpListener, TcpStream};
 use std::os::fd::AsRawFd;
 
+use midge_agent::http::{GUESTS, GUESTS_WAITING};
 use nix::sys::socket::{
     AddressFamily, SockFlag, SockType, SockaddrIn, connect as connect_to, setsockopt, socket,
     sockopt,
@@ -68,11 +69,10 @@ fn tcp_clients_can_only_read() {
 fn silent_tcp_clients_do_not_block_the_unix_socket() {
     let agent = start_agent_with_tcp();
     let http = listen_address(&agent, "http");
-    let crowd: Vec<TcpStream> = (0..40).map(|_| connect(&http)).collect();
-    // The agent serves 6 TCP clients at a time, and refuses the other 34.
-    eventually("34 TCP clients are refused", || {
+    let crowd: Vec<TcpStream> = (0..GUESTS + 34).map(|_| connect(&http)).collect();
+    eventually("34 TCP clients are closed", || {
         let stats = agent.get("/v1/stats")?;
-        if stats["api_busy"].as_u64() >= Some(34) { Ok(()) } else { Err(stats.to_string()) }
+        if stats["api_evicted"].as_u64() >= Some(34) { Ok(()) } else { Err(stats.to_string()) }
     });
     for _ in 0..50 {
         agent.get("/v1/status").expect("an answer");
@@ -131,23 +131,24 @@ fn stalled_event_readers_are_disconnected() {
             if found { Ok(()) } else { Err(listing.to_string()) }
         });
     };
-    // Each change is an event. The four clients below request these events, but do not read them. So the buffers of
+    // Each change is an event. The clients below request these events, but do not read them. So the buffers of
     // their connections become full.
     (0..130).for_each(change_tag);
-    let mut stalled: Vec<TcpStream> = (0..4).map(|_| connect_with_small_buffer(&http)).collect();
+    let mut stalled: Vec<TcpStream> =
+        (0..GUESTS_WAITING).map(|_| connect_with_small_buffer(&http)).collect();
     for stream in &mut stalled {
         let request = format!("GET /v1/events?since=0 HTTP/1.1\r\nHost: {http}\r\n\r\n");
         stream.write_all(request.as_bytes()).expect("the request is sent");
         stream.read_exact(&mut [0; 1]).expect("an answer");
     }
-    // Only four TCP clients can follow the events at the same time.
+    // No more TCP clients can follow the events at the same time.
     let refused = ask(&http, &format!("GET /v1/events HTTP/1.1\r\nHost: {http}"));
     assert!(refused.starts_with("HTTP/1.1 503 "), "{refused}");
     // The agent keeps only the last 256 events, so these changes push out the first ones.
     (130..280).for_each(change_tag);
     eventually("the stalled clients are disconnected", || {
         let stats = agents[0].get("/v1/stats")?;
-        if stats["api_timeouts"] == 4 { Ok(()) } else { Err(stats.to_string()) }
+        if stats["api_timeouts"] == GUESTS_WAITING { Ok(()) } else { Err(stats.to_string()) }
     });
     let mut received = Vec::new();
     let ended = stalled[0].read_to_end(&mut received);

@@ -26,11 +26,11 @@ impl<const M: usize> Holder<M> {
         }
         let end = self.lease_end(now.mono, &stamp, length);
         for (number, answer) in items {
-            let Some(at) = self.requests.iter().position(|request| request.number == number) else {
+            let Some(at) = self.requests.position(number) else {
                 continue;
             };
             let rules = self.rules;
-            let request = &mut self.requests[at];
+            let request = self.requests.get_mut(at);
             request.check_lease(now, rules);
             match (request.state, answer) {
                 (State::Waiting, Answer::Queued(holder)) if request.only_tries => {
@@ -72,11 +72,15 @@ impl<const M: usize> Holder<M> {
         let Grant { stamp, length, number, token, name } = *grant;
         let is_own = stamp.life == self.life && stamp.sent <= now.mono;
         let (rules, end) = (self.rules, self.lease_end(now.mono, &stamp, length));
-        let is_granted = |request: &&mut Request| match rules.contains(Rule::MatchRequest) {
-            true => is_own && request.number == number,
-            false => request.name == name && request.state == State::Waiting,
+        let granted = match rules.contains(Rule::MatchRequest) {
+            true => self.requests.position(number).filter(|_| is_own),
+            false => self
+                .requests
+                .all()
+                .iter()
+                .position(|it| it.name == name && it.state == State::Waiting),
         };
-        let Some(request) = self.requests.iter_mut().find(is_granted) else {
+        let Some(request) = granted.map(|at| self.requests.get_mut(at)) else {
             // An earlier life or a lost request may have got the same grant, and a client may still rely on it.
             if is_own && number > self.last_lost || !rules.contains(Rule::LetGrantExpire) {
                 self.give_back(now.mono, name, token);
@@ -103,10 +107,10 @@ impl<const M: usize> Holder<M> {
     fn give_back(&mut self, now: Instant, name: &str, token: u64) {
         let is_given_back =
             |r: &Request| matches!(r.state, State::Releasing { token: t, .. } if t == token);
-        if !self.requests.iter().any(is_given_back) {
+        if !self.requests.all().iter().any(is_given_back) {
             let (number, state) = (self.next_number(), State::Releasing { token, since: now });
             // The number of slots, here 1, does not matter: a release does not contain it.
-            let _ = self.requests.push(Request::new(number, name_of(name), 1, state, now));
+            self.requests.push(Request::new(number, name_of(name), 1, state, now));
         }
     }
 }

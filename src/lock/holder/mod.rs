@@ -2,8 +2,7 @@
 
 mod answers;
 mod request;
-
-use heapless::Vec;
+mod requests;
 
 use super::codec::{self, Answer, Grant};
 use super::lease::{Stamp, is_held, remaining_time};
@@ -16,6 +15,7 @@ use crate::rng::mix;
 use crate::time::{Duration, Instant};
 use crate::wire::{Builder, PartSection};
 use request::{Request, State};
+use requests::Requests;
 
 /// The id of a request for a lock. No two open requests of a node have the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -86,6 +86,8 @@ pub struct Holder<const M: usize> {
     /// counts only if it contains this number.
     life: u32,
     last_number: u32,
+    /// No request has a greater number.
+    greatest_number: u32,
     /// The greatest number of a removed request that has lost its lock.
     last_lost: u32,
     /// The last leader that this node knew.
@@ -94,7 +96,7 @@ pub struct Holder<const M: usize> {
     leader_since: Instant,
     /// Whether this node knows a leader at present.
     has_leader: bool,
-    requests: Vec<Request, M>,
+    requests: Requests<M>,
 }
 
 impl<const M: usize> Holder<M> {
@@ -103,11 +105,12 @@ impl<const M: usize> Holder<M> {
         rules: Rules::ALL,
         life: 0,
         last_number: 0,
+        greatest_number: 0,
         last_lost: 0,
         leader: Address::NONE,
         leader_since: Instant::ZERO,
         has_leader: false,
-        requests: Vec::new(),
+        requests: Requests::EMPTY,
     };
 
     /// Starts anew, without locks. `life` has to be random.
@@ -161,16 +164,15 @@ impl<const M: usize> Holder<M> {
         let number = self.next_number();
         let mut request = Request::new(number, name_of(name), slots, State::Waiting, now);
         request.only_tries = only_tries;
-        self.requests.push(request).map_err(|_| AcquireError::Full)?;
-        Ok(LockId(number))
+        self.requests.push(request).then_some(LockId(number)).ok_or(AcquireError::Full)
     }
 
     /// Gives a lock back, or stops waiting for it. Returns `false` if the request is over already.
     pub fn release(&mut self, now: Instant, id: LockId) -> bool {
-        let Some(at) = self.requests.iter().position(|request| request.number == id.0) else {
+        let Some(at) = self.requests.position(id.0) else {
             return false;
         };
-        let request = &mut self.requests[at];
+        let request = self.requests.get_mut(at);
         let is_open = matches!(request.state, State::Waiting | State::Held(_));
         if request.state == State::Waiting && !request.is_sent {
             // The node has not sent this request, so no leader has to confirm the release.
@@ -185,13 +187,13 @@ impl<const M: usize> Holder<M> {
     /// be a fresh reading of the clocks, because the process may have been paused since an earlier one.
     #[must_use]
     pub fn held(&mut self, now: &Now, id: LockId) -> Option<Held> {
-        let rules = self.rules;
-        let request = self.requests.iter_mut().find(|request| request.number == id.0)?;
-        request.check_lease(now, rules);
-        match request.state {
-            State::Held(held) if is_held(&held.end, now, rules) => Some(held),
-            _ => None,
+        let at = self.requests.position(id.0)?;
+        let State::Held(held) = self.requests.all()[at].state else { return None };
+        if is_held(&held.end, now, self.rules) {
+            return Some(held);
         }
+        self.requests.get_mut(at).check_lease(now, self.rules);
+        None
     }
 
     /// Stores the address of the leader; `None` if this node knows none. The node sends all its requests to a new
@@ -202,7 +204,7 @@ impl<const M: usize> Holder<M> {
             && core::mem::replace(&mut self.leader, leader) != leader
         {
             self.leader_since = now;
-            self.requests.iter_mut().for_each(|request| request.due = now);
+            self.requests.all_mut().iter_mut().for_each(|request| request.due = now);
         }
     }
 
@@ -230,8 +232,8 @@ impl<const M: usize> Holder<M> {
     /// Ends the requests whose leases are over.
     pub fn handle_timeout(&mut self, now: &Now) {
         let rules = self.rules;
-        self.requests.iter_mut().for_each(|request| request.check_lease(now, rules));
-        self.requests.retain(|request| !request.is_release_over(now.mono));
+        self.requests.active_mut(now.mono).iter_mut().for_each(|it| it.check_lease(now, rules));
+        self.requests.settle(now.mono);
     }
 
     /// Call this after a disruption, such as a pause of the machine. The node loses all its locks, because its clocks
@@ -242,7 +244,8 @@ impl<const M: usize> Holder<M> {
     pub fn handle_disruption(&mut self, entropy: u64) {
         if self.rules.contains(Rule::ForgetAfterDisruption) {
             self.life = mix(u64::from(self.life) ^ entropy) as u32;
-            let held = self.requests.iter_mut().filter(|r| matches!(r.state, State::Held(_)));
+            let held =
+                self.requests.all_mut().iter_mut().filter(|r| matches!(r.state, State::Held(_)));
             held.for_each(|request| request.finish(LockEvent::Lost));
         }
     }
@@ -250,14 +253,13 @@ impl<const M: usize> Holder<M> {
     /// When [`handle_timeout`](Self::handle_timeout) is due, or the next section has to be sent.
     #[must_use]
     pub fn poll_timeout(&self) -> Instant {
-        let due = self.requests.iter().map(|request| request.poll_timeout(self.has_leader));
-        due.min().unwrap_or(Instant::FAR_FUTURE)
+        self.requests.poll_timeout(self.has_leader)
     }
 
     /// The next change of a request.
     pub fn poll_event(&mut self) -> Option<(LockId, LockEvent)> {
-        let index = self.requests.iter().position(|request| request.event.is_some())?;
-        let request = self.requests.get_mut(index)?;
+        let index = self.requests.first_with_event()?;
+        let request = self.requests.get_mut(index);
         let event = request.event.take()?;
         let id = LockId(request.number);
         if event == LockEvent::Lost {
@@ -272,7 +274,7 @@ impl<const M: usize> Holder<M> {
     /// The receiver of the next section; `None` if there is none to send.
     #[must_use]
     pub fn destination(&self, now: Instant) -> Option<Address> {
-        let is_due = self.requests.iter().any(|request| request.is_due(now));
+        let is_due = self.requests.active(now).iter().any(|request| request.is_due(now));
         (self.has_leader && is_due).then_some(self.leader)
     }
 
@@ -283,7 +285,11 @@ impl<const M: usize> Holder<M> {
         // A new leader may be ready to answer after some milliseconds. So the pauses between retries are short at the
         // beginning, and grow up to `RETRY`.
         let retry = now.mono.since(self.leader_since).clamp(FIRST_RETRY, RETRY);
-        let due = self.requests.iter_mut().filter(|request| request.is_due(now.mono));
+        let due = self
+            .requests
+            .active_mut(now.mono)
+            .iter_mut()
+            .filter(|request| request.is_due(now.mono));
         codec::encode_request(&stamp, builder, |b| {
             let written =
                 due.take(LOCK_ITEMS).take_while(|request| request.item(now.mono).encode(b));
@@ -296,8 +302,10 @@ impl<const M: usize> Holder<M> {
     fn next_number(&mut self) -> u32 {
         loop {
             self.last_number = self.last_number.wrapping_add(1);
-            if self.requests.iter().all(|request| request.number != self.last_number) {
-                return self.last_number;
+            let number = self.last_number;
+            if number > self.greatest_number || self.requests.position(number).is_none() {
+                self.greatest_number = self.greatest_number.max(number);
+                return number;
             }
         }
     }

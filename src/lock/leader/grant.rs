@@ -102,7 +102,10 @@ impl<const N: usize> Leader<N> {
             None => {
                 let has_room = users.waiting < LOCK_QUEUE || waited_ms.is_none();
                 let since = Since::ago(now.mono, waited_ms.unwrap_or_default());
-                let id = has_room.then(|| self.table.insert(name, slots, since, end)).flatten();
+                let (since, is_newer) = self.place_in_order(name, from, number, since);
+                let id = has_room
+                    .then(|| self.table.insert(name, slots, since, is_newer, end))
+                    .flatten();
                 let Some(id) = id else { return Some(Answer::Full) };
                 let row = self.table.row_mut(id);
                 (row.address, row.number) = (from, number);
@@ -130,6 +133,25 @@ impl<const N: usize> Leader<N> {
             return Some(Answer::Delayed);
         }
         Some(Answer::Queued(users.oldest.map_or(Address::NONE, |(_, address)| address)))
+    }
+
+    /// Datagrams take different times, so waiting times alone could swap two requests of one node. This moves `since`
+    /// between those of the node's older and newer requests. Also returns the test for a newer one.
+    fn place_in_order(
+        &self,
+        name: &str,
+        from: Address,
+        number: u32,
+        since: Since,
+    ) -> (Since, impl Fn(&Row) -> bool + use<N>) {
+        let is_newer = move |row: &Row| {
+            row.address == from && row.number.wrapping_sub(number).cast_signed() > 0
+        };
+        let own = self.table.rows_of(name).filter(|(_, row)| !row.is_held() && row.address == from);
+        let since = own.fold(since, |since, (_, row)| {
+            if is_newer(row) { since.min(row.since) } else { since.max(row.since) }
+        });
+        (since, is_newer)
     }
 
     /// Rule 5: removes the waiting requests from other lives of this node, because it would let their grants expire.
@@ -211,10 +233,11 @@ impl<const N: usize> Leader<N> {
         let end = lease_end_for_leader(now, self.rules);
         let known = self.find(lease.name, lease.address, lease.life, lease.number);
         let since = Since::ago(now.mono, 0);
-        let mut id = known.or_else(|| self.table.insert(lease.name, lease.slots, since, end));
+        let mut id =
+            known.or_else(|| self.table.insert(lease.name, lease.slots, since, |_| false, end));
         if id.is_none() {
             self.evict_waiting();
-            id = self.table.insert(lease.name, lease.slots, since, end);
+            id = self.table.insert(lease.name, lease.slots, since, |_| false, end);
         }
         let id = id?;
         let row = self.table.row_mut(id);

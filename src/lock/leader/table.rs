@@ -101,12 +101,14 @@ impl<const N: usize> Table<N> {
         row.next.filter(|next| self.row(*next).name == row.name)
     }
 
-    /// Adds a request that waits. Returns `None` if there is no room.
+    /// Adds a request that waits. Of the rows with the same `since`, it comes ahead of those that are newer. Returns
+    /// `None` if there is no room.
     pub(super) fn insert(
         &mut self,
         name: &str,
         slots: u16,
         since: Since,
+        is_newer: impl Fn(&Row) -> bool,
         end: Promise,
     ) -> Option<RowId> {
         let id = match self.free {
@@ -124,7 +126,10 @@ impl<const N: usize> Table<N> {
         let first = self.first_of(name).or(self.heads[head]);
         // The new row goes before the first request that has waited at least as long. If there is none, it goes after
         // all rows of the lock.
-        let is_before = |row: &Row| row.name == name && (row.is_held() || row.since > since);
+        let is_before = |row: &Row| {
+            row.name == name
+                && (row.is_held() || row.since > since || row.since == since && is_newer(row))
+        };
         let mut next = first;
         let mut previous = first.and_then(|first| self.row(first).previous);
         while let Some(at) = next.filter(|at| is_before(self.row(*at))) {

@@ -125,3 +125,30 @@ fn request_that_is_invalid_or_has_no_room_is_an_error() {
     assert!(acquire(&"a".repeat(64), 1_024).is_ok());
     assert_eq!(acquire("a", 1), Err(AcquireError::Full));
 }
+
+#[test]
+fn requests_of_one_node_keep_their_order_however_long_their_datagrams_take() {
+    for arrivals in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+        let mut cluster = Cluster::led(2);
+        let first = cluster.acquire(0, "a", 1);
+        cluster.run(10);
+        let requests = [(); 3].map(|()| {
+            let id = cluster.acquire(1, "a", 1);
+            let (mut buffer, now) = ([0; MTU_BYTES], cluster.now());
+            let mut builder = Builder::new(&mut buffer);
+            cluster.nodes[1].1.write_section(&now, &mut builder);
+            (id, builder.bytes().to_vec())
+        });
+        for at in arrivals {
+            cluster.now += Duration::from_millis(5);
+            let (now, claim, section) = (cluster.now(), cluster.claim(0), decode(&requests[at].1));
+            cluster.nodes[0].0.handle_section(&now, claim.as_ref(), address(1), &section);
+        }
+        cluster.release(0, first);
+        for (id, _) in requests {
+            cluster.run(10);
+            assert!(cluster.token(1, id).is_some(), "{arrivals:?}");
+            cluster.release(1, id);
+        }
+    }
+}

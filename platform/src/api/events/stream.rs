@@ -4,8 +4,9 @@ use midge::Duration;
 
 use super::{EventRecord, Place};
 use crate::api::Api;
-use crate::api::arguments::{accepts, accepts_json, refuse_query};
-use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer};
+use crate::api::arguments::{accepts, accepts_json, refuse_query, refuse_with};
+use crate::api::messages::TOO_MANY;
+use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer, Topic};
 use crate::logger::write_time;
 
 /// How often a stream without events sends an empty message.
@@ -32,6 +33,10 @@ impl<const N: usize> Api<'_, N> {
             refuse_query(request, reply, content, why);
             return Next::Done;
         };
+        if !reply.may_wait() && !request.head_only {
+            return refuse_with(reply, content, TOO_MANY);
+        }
+        reply.wait_for(Topic::Feed);
         let (kind, content) = if accepts(request, b"text/event-stream") {
             (SERVER_SENT, ContentType::Events)
         } else if content == ContentType::Text {
@@ -70,6 +75,7 @@ impl<const N: usize> Api<'_, N> {
         cursor: Cursor,
         reply: &mut Reply<'_>,
     ) -> Next {
+        reply.wait_for(Topic::Feed);
         let page = reply.page();
         let next = self.write_events(cursor, page);
         if page.is_empty() {

@@ -24,19 +24,12 @@ fn guests_get_the_same_answers_as_local_clients() {
 #[test]
 fn guests_leave_places_for_local_clients() {
     let mut world = World::new();
-    let unfinished = guests(&mut world, GUESTS, b"GET /hel");
-    let mut crowd = guests(&mut world, 20, &get("/hello"));
-    for client in &mut crowd {
-        assert_eq!(client.take_only_answer().status, 503);
-    }
-    for _ in 0..3 {
-        for _ in GUESTS..SERVED {
-            assert_eq!(world.ask(&get("/hello")).take_only_answer().text(), "hello\n");
-        }
-    }
-    for mut client in unfinished {
+    let mut local: Vec<Client> = (0..SERVED).map(|_| world.ask(b"GET /hel")).collect();
+    let _crowd = guests(&mut world, 3 * GUESTS, b"GET /hel");
+    assert_eq!(world.server.stats().evicted, 2 * GUESTS as u64);
+    for client in &mut local {
         client.send(b"lo HTTP/1.1\r\nHost: x\r\n\r\n");
-        world.exchange(&mut client);
+        world.exchange(client);
         assert_eq!(client.take_only_answer().text(), "hello\n");
     }
 }
@@ -72,7 +65,7 @@ fn waiting_guests_leave_places_for_waiting_local_clients() {
     let mut waiting = guests(&mut world, GUESTS_WAITING, &get("/wait"));
     let mut refused = guests(&mut world, 1, &get("/wait"));
     assert_eq!(refused[0].take_only_answer().status, 503);
-    waiting.extend((GUESTS_WAITING..WAITING).map(|_| world.ask(&get("/wait"))));
+    waiting.extend((0..WAITING).map(|_| world.ask(&get("/wait"))));
     assert_eq!(world.ask(&get("/wait")).take_only_answer().status, 503);
     world.app.open = true;
     world.server.wake();

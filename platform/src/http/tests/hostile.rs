@@ -130,14 +130,14 @@ fn content_length_that_is_repeated_or_not_a_number_is_refused() {
 }
 
 #[test]
-fn transfer_encoding_is_refused() {
-    for coding in ["chunked", "identity", "gzip, chunked", "xchunked", ""] {
+fn other_transfer_encoding_is_refused() {
+    for coding in ["identity", "gzip, chunked", "xchunked", ""] {
         for length in ["", "Content-Length: 5\r\n"] {
             let request = format!(
                 "POST /echo HTTP/1.1\r\nHost: x\r\n{length}Transfer-Encoding: {coding}\r\n\r\n\
                  5\r\nabcde\r\n0\r\n\r\n"
             );
-            refused(request.as_bytes(), 501, "send the body with Content-Length, not chunked");
+            refused(request.as_bytes(), 501, "the only Transfer-Encoding is chunked");
         }
     }
 }

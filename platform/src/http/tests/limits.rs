@@ -13,54 +13,68 @@ fn idle(world: &mut World, count: usize) -> Vec<Client> {
         .collect()
 }
 
-/// Connections on which only the first part of a request for `/hello` has arrived. The server cannot evict them before
-/// they have had an answer.
+/// Connections on which only the first part of a request for `/hello` has arrived.
 fn half_sent(world: &mut World, count: usize) -> Vec<Client> {
     (0..count).map(|_| world.ask(b"GET /hel")).collect()
 }
 
 #[test]
-fn connection_beyond_the_limit_gets_the_error_busy() {
+fn stalled_clients_make_room_for_a_new_one_and_learn_the_limit() {
     let mut world = World::new();
-    let mut served = half_sent(&mut world, SERVED);
-    let mut client = world.connect();
-    world.exchange(&mut client);
-    let answer = client.take_only_answer();
-    assert_eq!(answer.status, 503);
-    assert_eq!(answer.header("Connection"), Some("close"));
-    assert_eq!(answer.header("Retry-After"), Some("1"));
-    assert_eq!(
-        answer.text(),
-        "{\"error\":\"all connections are in use; try again\",\"code\":\"busy\"}\n"
-    );
-    client.wait_for_end();
-    assert_eq!(world.server.stats().busy, 1);
-    client.send(&get("/hello"));
-    world.exchange(&mut client);
-    assert_eq!(client.text(), "", "its request gets no answer");
-
-    for client in &mut served {
-        client.send(b"lo HTTP/1.1\r\nHost: x\r\n\r\n");
+    let mut waiting: Vec<Client> = (0..WAITING).map(|_| world.ask(&get("/wait"))).collect();
+    let mut oldest = half_sent(&mut world, 1).remove(0);
+    world.advance_clock(Duration::from_millis(1));
+    let _stalled = half_sent(&mut world, SERVED - WAITING - 1);
+    assert_eq!(world.ask(&get("/hello")).take_only_answer().text(), "hello\n");
+    oldest.wait_for_end();
+    let answer = oldest.take_only_answer();
+    assert_eq!((answer.status, answer.header("Retry-After")), (503, Some("1")));
+    assert!(answer.text().contains(&format!("limit of {SERVED} connections")));
+    world.app.open = true;
+    world.server.wake();
+    for client in &mut waiting {
         world.exchange(client);
-        assert_eq!(client.take_only_answer().text(), "hello\n");
+        assert_eq!(client.take_only_answer().text(), "opened\n");
     }
 }
 
 #[test]
-fn fifty_refused_connections_all_get_the_error_busy() {
+fn client_that_keeps_most_bytes_is_closed_if_memory_is_short() {
     let mut world = World::new();
-    let mut served = half_sent(&mut world, SERVED);
-    let mut crowd: Vec<Client> = (0..50).map(|_| world.connect()).collect();
-    world.settle();
-    for client in &mut crowd {
-        client.read(usize::MAX);
-        assert_eq!(client.take_only_answer().status, 503);
-        client.wait_for_end();
+    let mut small = half_sent(&mut world, 1).remove(0);
+    let padding = "x".repeat(4_000);
+    let head =
+        format!("POST /echo HTTP/1.1\r\nHost: x\r\nX: {padding}\r\nContent-Length: 16384\r\n\r\n");
+    let request = head + &"x".repeat(BODY_BYTES - 1);
+    let mut large: Vec<Client> = (1..SERVED).map(|_| world.ask(request.as_bytes())).collect();
+    let mut refused = 0;
+    for client in &mut large {
+        let _ = client.try_send(b"x");
+        world.exchange(client);
+        let answer = client.take_only_answer();
+        refused += u64::from(answer.status == 503);
+        assert!(answer.text().starts_with("16384 xx") || answer.text().contains("limit of 1 MiB"));
     }
-    assert_eq!(world.server.stats().busy, 50);
-    served[7].send(b"lo HTTP/1.1\r\nHost: x\r\n\r\n");
-    world.exchange(&mut served[7]);
-    assert_eq!(served[7].take_only_answer().text(), "hello\n");
+    assert!(refused > 0 && refused == world.server.stats().evicted);
+    small.send(b"lo HTTP/1.1\r\nHost: x\r\n\r\n");
+    world.exchange(&mut small);
+    assert_eq!(small.take_only_answer().text(), "hello\n");
+}
+
+#[test]
+fn only_answers_that_are_concerned_are_woken() {
+    let mut world = World::new();
+    let mut clients = [(); 2].map(|()| world.ask(&get("/wait")));
+    let mut second = Slots::NONE;
+    second.add(Slot(1));
+    world.app.open = true;
+    world.server.wake_topic(Topic::Feed);
+    world.server.wake_slots(&second);
+    clients.iter_mut().for_each(|client| world.exchange(client));
+    assert_eq!(clients.each_mut().map(|client| client.take().is_some()), [false, true]);
+    world.server.wake_topic(Topic::Changes);
+    world.exchange(&mut clients[0]);
+    assert_eq!(clients[0].take_only_answer().text(), "opened\n");
 }
 
 #[test]
@@ -90,7 +104,6 @@ fn new_connection_replaces_one_that_has_never_been_used() {
     let mut world = World::new();
     let _pool: Vec<Client> = (0..SERVED).map(|_| world.connect()).collect();
     world.settle();
-    assert_eq!(world.ask(&get("/hello")).take_only_answer().status, 503);
     world.advance_clock(FIRST_BYTE_TIME);
     assert_eq!(world.ask(&get("/hello")).take_only_answer().text(), "hello\n");
     assert_eq!(world.server.stats().evicted, 1);
@@ -126,29 +139,10 @@ fn new_connection_replaces_the_slowest_one_if_none_is_idle() {
         client.read(1);
         client.wait_for_end();
     }
-    assert_eq!(world.server.stats().busy, 0);
+    assert_eq!(world.server.stats().busy, 1, "only the third one had sent a request");
     for client in &mut slow[3..] {
         client.read(1);
         assert!(!client.ended);
-    }
-}
-
-#[test]
-fn connection_with_an_unanswered_request_is_not_evicted() {
-    let mut world = World::new();
-    let mut crowd = idle(&mut world, SERVED);
-    for client in &mut crowd {
-        client.send(&get("/hello").repeat(50));
-    }
-    // After one round, each client still waits for most of its answers.
-    world.round();
-    let mut late = world.connect();
-    world.exchange(&mut late);
-    assert_eq!(late.take_only_answer().status, 503);
-    assert_eq!(world.server.stats().evicted, 0);
-    for client in &mut crowd {
-        world.exchange(client);
-        assert_eq!(core::iter::from_fn(|| client.take()).count(), 50);
     }
 }
 
@@ -261,7 +255,7 @@ fn request_gets_the_error_busy_if_too_many_answers_already_wait() {
     assert_eq!(answer.status, 503);
     assert!(answer.text().contains("\"code\":\"busy\""));
     assert_eq!(world.ask(&get("/hello")).take_only_answer().text(), "hello\n", "others are served");
-    assert_eq!(world.server.stats().busy, 1);
+    assert_eq!((world.server.stats().busy, world.app.abandoned.len()), (1, 1));
     let head = world.ask(b"HEAD /feed HTTP/1.1\r\nHost: x\r\n\r\n");
     assert!(head.text().starts_with("HTTP/1.1 200 OK\r\n"), "a HEAD request does not wait");
 

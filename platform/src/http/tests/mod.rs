@@ -1,6 +1,7 @@
 //! Tests of the HTTP server with real sockets. The clock is simulated, so that no test waits.
 
 mod answers;
+mod chunks;
 mod guests;
 pub(crate) mod harness;
 mod hostile;

@@ -1,5 +1,6 @@
 //! Starts real agents on loopback, each with a directory of its own. Dropping an [`Agent`] kills its process.
 
+pub(crate) mod crowd;
 mod files;
 mod processes;
 

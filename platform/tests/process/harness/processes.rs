@@ -134,7 +134,10 @@ impl Drop for Running {
 
 /// Lets a process open only file descriptors below `count`. Those that are open already stay open.
 pub(crate) fn limit_descriptors(pid: Pid, count: u64) {
-    let limit = libc::rlimit { rlim_cur: count, rlim_max: 1_024 };
+    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+    // SAFETY: the system writes `limit`. The null pointer means that it sets no new limit.
+    unsafe { libc::prlimit(pid.as_raw(), libc::RLIMIT_NOFILE, std::ptr::null(), &raw mut limit) };
+    limit.rlim_cur = count;
     // SAFETY: the system reads `limit`. The null pointer means that it does not write the old limit.
     let set =
         unsafe { libc::prlimit(pid.as_raw(), libc::RLIMIT_NOFILE, &limit, std::ptr::null_mut()) };
