@@ -61,6 +61,12 @@ fn node_that_uses_a_protocol_too_early_is_found() {
     upgrade::early_use_of_a_protocol_is_found();
 }
 
+#[test]
+fn default_run_has_300_seeds_with_50_nodes() {
+    let sum: u64 = CHECKED.iter().filter(|it| it.nodes == 50).map(|it| it.seeds).sum();
+    assert!(sum >= 300, "{sum}");
+}
+
 macro_rules! scenario_tests {
     ($($test:ident: $scenario:expr;)*) => {
         /// Scenarios that only need [`check`]. Each of them has a test, which runs all its seeds.

@@ -8,7 +8,7 @@ use crate::harness::{Epoch, MS, Rules, SECOND, Scope, Start, Violation, World};
 use crate::runner::{Outcome, Params, Report, Scenario};
 
 /// All nodes but one join at once through one seed. The last node joins later.
-pub(crate) const JOIN: Scenario = Scenario { name: "join", seeds: 6, nodes: 50, run: join };
+pub(crate) const JOIN: Scenario = Scenario { name: "join", seeds: 16, nodes: 50, run: join };
 
 fn join(params: Params) -> Outcome {
     let ipv6 = params.seed.is_multiple_of(4);
@@ -27,7 +27,7 @@ fn join(params: Params) -> Outcome {
 }
 
 /// One node crashes. Later, a tenth of the nodes crash at the same time.
-pub(crate) const CRASH: Scenario = Scenario { name: "crash", seeds: 6, nodes: 50, run: crash };
+pub(crate) const CRASH: Scenario = Scenario { name: "crash", seeds: 16, nodes: 50, run: crash };
 
 fn crash(params: Params) -> Outcome {
     let mut world = settled_cluster(params, Rules::default())?;
@@ -59,7 +59,7 @@ fn crash_node(world: &mut World, host: usize) {
 
 /// Nodes crash and come back after 0.1 to 60 s. They join through host 0 and one other host.
 pub(crate) const RESTART: Scenario =
-    Scenario { name: "restart", seeds: 6, nodes: 50, run: restart };
+    Scenario { name: "restart", seeds: 16, nodes: 50, run: restart };
 
 fn restart(params: Params) -> Outcome {
     restarts(params, Epoch::Clock)
@@ -68,7 +68,7 @@ fn restart(params: Params) -> Outcome {
 /// Like [`RESTART`], but each node comes back with a wall clock that is an hour behind. The epoch of a node is the time
 /// of its start on this clock, so the new epoch is lower than the old one.
 pub(crate) const CLOCK_BACKWARDS: Scenario =
-    Scenario { name: "clock_backwards", seeds: 6, nodes: 50, run: clock_backwards };
+    Scenario { name: "clock_backwards", seeds: 12, nodes: 50, run: clock_backwards };
 
 fn clock_backwards(params: Params) -> Outcome {
     restarts(params, Epoch::Behind(3_600_000))
@@ -76,7 +76,7 @@ fn clock_backwards(params: Params) -> Outcome {
 
 /// Like [`RESTART`], but each node comes back without a wall clock, and uses the epoch 0.
 pub(crate) const EPOCH_ZERO: Scenario =
-    Scenario { name: "epoch_zero", seeds: 6, nodes: 50, run: epoch_zero };
+    Scenario { name: "epoch_zero", seeds: 14, nodes: 50, run: epoch_zero };
 
 fn epoch_zero(params: Params) -> Outcome {
     restarts(params, Epoch::Zero)
@@ -105,7 +105,7 @@ fn restarts(params: Params, epoch: Epoch) -> Outcome {
 /// Monotonic clocks run up to 2% too fast or too slow. No node may be suspected because of this,
 /// and crashes are detected as usual.
 pub(crate) const CLOCK_DRIFT: Scenario =
-    Scenario { name: "clock_drift", seeds: 6, nodes: 50, run: clock_drift };
+    Scenario { name: "clock_drift", seeds: 12, nodes: 50, run: clock_drift };
 
 fn clock_drift(params: Params) -> Outcome {
     let mut world = settled_cluster(params, Rules { drift_ppm: 20_000, ..Rules::default() })?;
@@ -130,7 +130,7 @@ fn clock_drift(params: Params) -> Outcome {
 }
 
 /// Ten of 50 nodes leave at once, and come back later. None of them may be suspected or declared failed.
-pub(crate) const LEAVE: Scenario = Scenario { name: "leave", seeds: 6, nodes: 50, run: leave };
+pub(crate) const LEAVE: Scenario = Scenario { name: "leave", seeds: 14, nodes: 50, run: leave };
 
 fn leave(params: Params) -> Outcome {
     let mut world = settled_cluster(params, Rules::default())?;
@@ -158,7 +158,7 @@ fn leave(params: Params) -> Outcome {
 }
 
 /// A tenth of the processes is paused for 1 to 90 s, and then reads all waiting datagrams at once.
-pub(crate) const PAUSE: Scenario = Scenario { name: "pause", seeds: 3, nodes: 50, run: pause };
+pub(crate) const PAUSE: Scenario = Scenario { name: "pause", seeds: 12, nodes: 50, run: pause };
 
 fn pause(params: Params) -> Outcome {
     let mut world = settled_cluster(params, Rules::default())?;
@@ -187,7 +187,7 @@ fn pause(params: Params) -> Outcome {
 /// Three times, 48 nodes join a cluster of 2 nodes, and then disappear. Each time, they do so in another way: all
 /// leave, all crash, or half of them leave and the others crash.
 pub(crate) const SAWTOOTH: Scenario =
-    Scenario { name: "sawtooth", seeds: 6, nodes: 50, run: sawtooth };
+    Scenario { name: "sawtooth", seeds: 9, nodes: 50, run: sawtooth };
 
 /// How long two nodes may take to notice that 48 others are gone: see
 /// [`SURVIVORS_WITHIN`](super::numbers::SURVIVORS_WITHIN).
@@ -231,7 +231,7 @@ fn sawtooth(params: Params) -> Outcome {
 
 /// Half of the nodes crash, and new nodes start at their addresses, sometimes before a probe can fail.
 pub(crate) const ADDRESS_REUSE: Scenario =
-    Scenario { name: "address_reuse", seeds: 6, nodes: 50, run: address_reuse };
+    Scenario { name: "address_reuse", seeds: 10, nodes: 50, run: address_reuse };
 
 fn address_reuse(params: Params) -> Outcome {
     let mut world = settled_cluster(params, Rules::default())?;
@@ -254,7 +254,7 @@ fn address_reuse(params: Params) -> Outcome {
 }
 
 /// Eight nodes change their tags, and another node crashes. All nodes that still run must learn the new tags.
-pub(crate) const TAGS: Scenario = Scenario { name: "tags", seeds: 6, nodes: 50, run: tags };
+pub(crate) const TAGS: Scenario = Scenario { name: "tags", seeds: 12, nodes: 50, run: tags };
 
 fn tags(params: Params) -> Outcome {
     let mut world = settled_cluster(params, Rules::default())?;

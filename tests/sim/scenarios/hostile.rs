@@ -13,7 +13,7 @@ use crate::runner::{Outcome, Params, Report, Scenario};
 
 /// Two clusters run side by side. By mistake, each node also has a seed of the other cluster.
 pub(crate) const FOREIGN: Scenario =
-    Scenario { name: "foreign_cluster", seeds: 6, nodes: 50, run: foreign };
+    Scenario { name: "foreign_cluster", seeds: 10, nodes: 50, run: foreign };
 
 fn foreign(params: Params) -> Outcome {
     let mut world = empty_cluster(params, Rules::default());
@@ -46,7 +46,7 @@ fn foreign(params: Params) -> Outcome {
 /// The conflict must be reported, and the other nodes must not declare each other failed. After the newer node has
 /// stopped, all others must know the older one as a member.
 pub(crate) const TWO_AT_ONE: Scenario =
-    Scenario { name: "two_at_one_address", seeds: 6, nodes: 50, run: two_at_one };
+    Scenario { name: "two_at_one_address", seeds: 10, nodes: 50, run: two_at_one };
 
 fn two_at_one(params: Params) -> Outcome {
     let mut world = settled_cluster(params, Rules::default())?;
@@ -77,7 +77,7 @@ fn two_at_one(params: Params) -> Outcome {
 /// An attacker records datagrams, and sends them again in any order. Some have their original source address, and the
 /// others have an address that no node uses.
 pub(crate) const REPLAY: Scenario =
-    Scenario { name: "replay_attack", seeds: 6, nodes: 50, run: replay };
+    Scenario { name: "replay_attack", seeds: 10, nodes: 50, run: replay };
 
 fn replay(params: Params) -> Outcome {
     let mut world =
@@ -121,7 +121,7 @@ fn replay(params: Params) -> Outcome {
 /// source addresses. So the answers go to other hosts, and the attacker has to guess the tokens in them. Some
 /// introductions advertise another address than their source.
 pub(crate) const FORGED: Scenario =
-    Scenario { name: "forged_introductions", seeds: 6, nodes: 50, run: forged };
+    Scenario { name: "forged_introductions", seeds: 10, nodes: 50, run: forged };
 
 fn forged(params: Params) -> Outcome {
     let mut world =

@@ -9,7 +9,7 @@ use crate::runner::{Outcome, Params, Report, Scenario, check, print_number};
 
 /// One datagram in twenty is lost, and a node crashes.
 pub(crate) const LOSSY_5: Scenario =
-    Scenario { name: "lossy_5", seeds: 6, nodes: 50, run: lossy_5 };
+    Scenario { name: "lossy_5", seeds: 12, nodes: 50, run: lossy_5 };
 
 fn lossy_5(params: Params) -> Outcome {
     lossy(params, 50_000, 2 * JOIN_WITHIN)
@@ -21,7 +21,7 @@ fn lossy_5(params: Params) -> Outcome {
 /// than a third of the hellos fail, because the hello or the challenge is lost. Within 12 s, all 49 joining nodes get a
 /// challenge, except in one run of a million.
 pub(crate) const LOSSY_20: Scenario =
-    Scenario { name: "lossy_20", seeds: 3, nodes: 50, run: lossy_20 };
+    Scenario { name: "lossy_20", seeds: 12, nodes: 50, run: lossy_20 };
 
 fn lossy_20(params: Params) -> Outcome {
     lossy(params, 200_000, 12 * SECOND + JOIN_WITHIN)
@@ -54,7 +54,7 @@ fn lossy(params: Params, loss_ppm: u32, join_within: Micros) -> Outcome {
 
 /// Some datagrams are damaged, some are duplicated, and some arrive up to two minutes late.
 pub(crate) const DAMAGED: Scenario =
-    Scenario { name: "damaged", seeds: 3, nodes: 50, run: damaged };
+    Scenario { name: "damaged", seeds: 12, nodes: 50, run: damaged };
 
 fn damaged(params: Params) -> Outcome {
     let mut world = super::empty_cluster(params, Rules::default());
@@ -91,7 +91,7 @@ fn damaged(params: Params) -> Outcome {
 
 /// A partition separates two halves for a minute.
 pub(crate) const PARTITION: Scenario =
-    Scenario { name: "partition", seeds: 6, nodes: 50, run: partition };
+    Scenario { name: "partition", seeds: 14, nodes: 50, run: partition };
 
 fn partition(params: Params) -> Outcome {
     partitioned(params, &[5], 60 * SECOND)
@@ -99,7 +99,7 @@ fn partition(params: Params) -> Outcome {
 
 /// A partition separates a tenth of the nodes from the rest.
 pub(crate) const PARTITION_TENTH: Scenario =
-    Scenario { name: "partition_tenth", seeds: 6, nodes: 50, run: partition_tenth };
+    Scenario { name: "partition_tenth", seeds: 12, nodes: 50, run: partition_tenth };
 
 fn partition_tenth(params: Params) -> Outcome {
     partitioned(params, &[1], 60 * SECOND)
@@ -107,7 +107,7 @@ fn partition_tenth(params: Params) -> Outcome {
 
 /// A partition separates three parts from each other.
 pub(crate) const PARTITION_THIRDS: Scenario =
-    Scenario { name: "partition_thirds", seeds: 6, nodes: 50, run: partition_thirds };
+    Scenario { name: "partition_thirds", seeds: 12, nodes: 50, run: partition_thirds };
 
 fn partition_thirds(params: Params) -> Outcome {
     partitioned(params, &[3, 3], 60 * SECOND)
@@ -143,7 +143,7 @@ pub(crate) fn partitioned(params: Params, tenths: &[usize], span: Micros) -> Out
 
 /// Datagrams only pass in one direction between two groups.
 pub(crate) const ONE_WAY: Scenario =
-    Scenario { name: "one_way", seeds: 6, nodes: 50, run: one_way };
+    Scenario { name: "one_way", seeds: 10, nodes: 50, run: one_way };
 
 fn one_way(params: Params) -> Outcome {
     walled(params, |world, count| {
@@ -156,7 +156,7 @@ fn one_way(params: Params) -> Outcome {
 }
 
 /// A partition separates two parts. Only two nodes can reach both parts.
-pub(crate) const BRIDGE: Scenario = Scenario { name: "bridge", seeds: 3, nodes: 50, run: bridge };
+pub(crate) const BRIDGE: Scenario = Scenario { name: "bridge", seeds: 10, nodes: 50, run: bridge };
 
 fn bridge(params: Params) -> Outcome {
     walled(params, |world, count| {
@@ -193,7 +193,7 @@ fn close_in_agreement(mut world: World, mut report: Report) -> Outcome {
 
 /// The connection between two halves of the cluster fails for 0.2 to 15 s, then works for 0.2 to 15 s, and so on.
 pub(crate) const FLAPPING: Scenario =
-    Scenario { name: "flapping", seeds: 3, nodes: 50, run: flapping };
+    Scenario { name: "flapping", seeds: 12, nodes: 50, run: flapping };
 
 fn flapping(params: Params) -> Outcome {
     let mut world = settled_cluster(params, Rules::default())?;
@@ -217,7 +217,7 @@ fn flapping(params: Params) -> Outcome {
 /// One node can exchange datagrams with only half of the others. Nodes that can reach each other
 /// must not declare each other failed.
 pub(crate) const HALF_CONNECTED: Scenario =
-    Scenario { name: "half_connected", seeds: 6, nodes: 50, run: half_connected };
+    Scenario { name: "half_connected", seeds: 12, nodes: 50, run: half_connected };
 
 fn half_connected(params: Params) -> Outcome {
     let mut world = settled_cluster(params, Rules::default())?;
@@ -241,7 +241,7 @@ fn half_connected(params: Params) -> Outcome {
 
 /// For half of the time, one node reads its datagrams 5 to 20 s late. The other nodes must not declare each other
 /// failed.
-pub(crate) const SLOW: Scenario = Scenario { name: "slow", seeds: 3, nodes: 50, run: slow };
+pub(crate) const SLOW: Scenario = Scenario { name: "slow", seeds: 14, nodes: 50, run: slow };
 
 fn slow(params: Params) -> Outcome {
     slowed(params, Rules::default())
@@ -270,7 +270,7 @@ fn slowed(params: Params, rules: Rules) -> Outcome {
 /// The same as [`SLOW_AT_100`] without Lifeguard.
 pub(crate) const SLOW_WITHOUT_LIFEGUARD: Scenario = Scenario {
     name: "slow_without_lifeguard",
-    seeds: 1,
+    seeds: 6,
     nodes: 100,
     run: |params| {
         let rules = Rules { lifeguard: false, no_false_failures: false, ..Rules::default() };
@@ -293,4 +293,4 @@ pub(crate) fn without_lifeguard() {
 
 /// The same as [`SLOW`] with 100 nodes.
 pub(crate) const SLOW_AT_100: Scenario =
-    Scenario { name: "slow_at_100", seeds: 3, nodes: 100, run: slow };
+    Scenario { name: "slow_at_100", seeds: 8, nodes: 100, run: slow };

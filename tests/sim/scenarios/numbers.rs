@@ -72,7 +72,7 @@ fn burst_run(params: Params) -> Outcome {
 /// One of 100 nodes crashes. The time until all others know this must be at most 6 s in the median, and 9 s at the 95th
 /// percentile.
 pub(crate) const CRASH: Scenario =
-    Scenario { name: "numbers_crash", seeds: 4, nodes: 100, run: crash_run };
+    Scenario { name: "numbers_crash", seeds: 10, nodes: 100, run: crash_run };
 
 /// See [`CRASH`].
 pub(crate) fn crash_at_100() {
@@ -104,7 +104,7 @@ fn crash_run(params: Params) -> Outcome {
 
 /// All but two of 60 nodes crash at once.
 pub(crate) const SURVIVORS: Scenario =
-    Scenario { name: "numbers_survivors", seeds: 12, nodes: 60, run: survivors_run };
+    Scenario { name: "numbers_survivors", seeds: 24, nodes: 60, run: survivors_run };
 
 /// How long two nodes may take to notice that the 58 others have crashed. They need many periods, because a node finds
 /// only a few silent members in each period. A suspicion lasts up to 11 s, or 6 s if both nodes suspect the member.
@@ -140,7 +140,7 @@ fn survivors_run(params: Params) -> Outcome {
 /// live members.
 pub(crate) const PARTITION: Scenario = Scenario {
     name: "numbers_partition",
-    seeds: 1,
+    seeds: 3,
     nodes: 100,
     run: |params| network::partitioned(params, &[5], 600 * SECOND),
 };

@@ -21,7 +21,7 @@ use crate::runner::{Outcome, Params, Report, Scenario, check, print_number};
 /// the same, and nodes may report nothing but datagrams of a foreign cluster. During the whole run,
 /// [`World::judge_seal`] checks which sealed datagrams the nodes accept.
 pub(crate) const ATTACK: Scenario =
-    Scenario { name: "sealed_attack", seeds: 3, nodes: 12, run: attack };
+    Scenario { name: "sealed_attack", seeds: 10, nodes: 12, run: attack };
 
 /// Prints how much the attacker makes the nodes send.
 pub(crate) fn check_attack() {
@@ -134,7 +134,7 @@ fn attack_for(world: &mut World, strangers: HostId, recordings: usize) -> Result
 /// A running cluster begins to seal, while 5% of the datagrams are lost. It must keep its leader. Some nodes get the
 /// key last, and only when they restart. They stand for nodes of an older version, which cannot seal.
 pub(crate) const MOVE_TO_SEALING: Scenario =
-    Scenario { name: "sealing_moves", seeds: 6, nodes: 20, run: moves };
+    Scenario { name: "sealing_moves", seeds: 10, nodes: 20, run: moves };
 
 /// Checks that the change to sealed datagrams causes no wrong suspicions: during the change, nodes refute about as many
 /// suspicions as in the two minutes before.

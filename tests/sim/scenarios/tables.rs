@@ -84,7 +84,7 @@ fn churn(params: Params) -> Outcome {
 /// Three of 50 nodes have member tables with only 16 rows, which is too few for the cluster. These three nodes must not
 /// disturb the others.
 pub(crate) const MIXED: Scenario =
-    Scenario { name: "mixed_tables", seeds: 6, nodes: 50, run: mixed };
+    Scenario { name: "mixed_tables", seeds: 10, nodes: 50, run: mixed };
 
 fn mixed(params: Params) -> Outcome {
     let mut world = World::new(params.seed, Rules::default());
