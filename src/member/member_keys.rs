@@ -14,7 +14,7 @@ use crate::address::Address;
 use crate::seal::{Keyring, Seal, Stamp};
 use crate::time::Duration;
 
-/// A request counts as unanswered after two of these ticks. So the next heartbeat or round of an inquiry shows that.
+/// A request counts as unanswered after two of these ticks. So the next heartbeat shows that.
 const TICK: Duration = Duration::from_millis(125);
 /// The count of ticks begins anew after this many, so that it fits into a `NonZeroU8`.
 const TICKS: u16 = 255;

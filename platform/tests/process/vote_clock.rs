@@ -144,7 +144,7 @@ fn node_leads_without_a_bounded_clock_if_none_is_required() {
     council.check_claims();
 }
 
-/// If a node that cannot lead made the founding claim, all other nodes would wait for it.
+/// If a node that cannot lead took the claim, all other nodes would wait for it.
 #[test]
 fn node_without_the_required_clock_makes_no_founding_claim() {
     let clocks = Clocks::start();
