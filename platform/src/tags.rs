@@ -49,6 +49,7 @@ impl fmt::Display for Refusal {
 pub(crate) enum NeverLeads {
     NoStateDir,
     Tagged,
+    NoClaimStore,
 }
 
 impl fmt::Display for NeverLeads {
@@ -61,6 +62,10 @@ impl fmt::Display for NeverLeads {
             Self::Tagged => {
                 "this node can never lead, because it has the tag voter=never; remove the tag or the option \
                  --voter never, or run the job on another node"
+            }
+            Self::NoClaimStore => {
+                "this node can never lead, because its cluster has a claim that it cannot read; start its agent with \
+                 the cluster's --bootstrap-cmd, or run the job on another node"
             }
         })
     }
@@ -91,9 +96,10 @@ impl Holds {
     }
 
     /// `None` if a node with these tags may become the leader.
-    pub(crate) fn never_leads(&self, tags: &str) -> Option<NeverLeads> {
+    pub(crate) fn never_leads(&self, tags: &str, lacks_claim_store: bool) -> Option<NeverLeads> {
         let why = if self.has_state_dir { NeverLeads::Tagged } else { NeverLeads::NoStateDir };
-        (tag(tags, "voter") == Some("never")).then_some(why)
+        let declines = (tag(tags, "voter") == Some("never")).then_some(why);
+        declines.or(lacks_claim_store.then_some(NeverLeads::NoClaimStore))
     }
 
     /// Returns the list `present` after `text` has been set, or the key `text` has been removed.

@@ -122,9 +122,18 @@ impl Claim {
         }
     }
 
-    /// Whether this node could lead if it were elected: it has the right, or would write the missing entry.
+    /// Whether this node could lead if it were elected: it has the right, or a recent reading shows an entry that it
+    /// would then defend.
     pub(super) fn lets_lead(&self, kernel: &Kernel, now: Instant) -> bool {
-        now < self.right(kernel) || self.entry().is_some_and(|it| it.state == EntryState::Missing)
+        let is_recent = self.has_read && now < self.read_at + self.period(kernel).times(3);
+        now < self.right(kernel) || is_recent && self.needs_defence(kernel)
+    }
+
+    /// Whether the entry is missing, or challenges the council of this node.
+    fn needs_defence(&self, kernel: &Kernel) -> bool {
+        let Entry { state, council, .. } = self.entry;
+        state == EntryState::Missing
+            || state == EntryState::Challenged && council == kernel.record().council
     }
 
     /// `D` in milliseconds, as the entry or the council says; 0 = for ever.
@@ -253,20 +262,18 @@ impl Claim {
         now: &Now,
         leaderless_since: Option<Instant>,
     ) -> Option<(Instant, Step)> {
-        let Entry { state, council, .. } = self.entry;
         if self.ending.is_some() {
             let may_write = self.is_kept() && kernel.poll_persist().is_none();
             return may_write.then_some((Instant::ZERO, Step::End));
         }
-        let is_challenged = state == EntryState::Challenged && council == kernel.record().council;
-        if kernel.has_promises(now) && (is_challenged || state == EntryState::Missing) {
+        if kernel.has_promises(now) && self.needs_defence(kernel) {
             return Some((Instant::ZERO, Step::Defend));
         }
         let since = leaderless_since?;
         if unfitness(kernel, swim, now, &self.constants_for(kernel)).is_some() {
             return None;
         }
-        match state {
+        match self.entry.state {
             _ if self.is_forced && self.lease_ms(kernel) == 0 => Some((Instant::ZERO, Step::Take)),
             EntryState::Missing | EntryState::Ended => Some((since + patience(kernel), Step::Take)),
             _ if self.lease_ms(kernel) == 0 => None,

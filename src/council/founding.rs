@@ -211,7 +211,7 @@ impl Founding {
         let consent =
             |it: &Address| (*it, if *it == own { Instant::FAR_FUTURE } else { Instant::ZERO });
         self.list = founders.iter().map(consent).collect();
-        (self.constants, self.rounds) = (constants, 0);
+        (self.constants, self.rounds, self.asks_left) = (constants, 0, 0);
         Ok(())
     }
 
@@ -272,7 +272,9 @@ impl Founding {
         } else {
             1
         };
-        let is_answered = core::mem::take(&mut self.has_answer) || !swim.has_live_peers();
+        // A member that never votes may know only membership.
+        let is_answered =
+            core::mem::take(&mut self.has_answer) || swim.possible_voters().next().is_none();
         self.round_at = now.mono + round;
         self.asks_left = if self.list.is_empty() { ASKED } else { self.list.len() };
 

@@ -141,6 +141,7 @@ impl Council {
             let _ = kernel.change_constants(now, constants);
         }
         self.steward.run(kernel, swim, now);
+        self.requests.handle_timeout(now.mono);
         let elected = announcements.elected(kernel, swim, now);
         departure.run(kernel, claim, swim, now, elected.map(|it| it.address));
         let leader = announcements.run(kernel, swim, now);
@@ -352,6 +353,10 @@ impl Council {
         }
     }
 
+    pub(crate) const fn lacks_claim_store(&self) -> bool {
+        self.kernel.constants().claim_lease_ms.is_some() && !self.claim.is_used()
+    }
+
     pub(crate) fn claim_entry(&self) -> Option<&Entry> {
         self.claim.entry()
     }
@@ -387,10 +392,12 @@ impl Council {
         let Self { kernel, claim, .. } = self;
         let record = kernel.record();
         // A node that has just started has not met the voters yet.
-        let is_alive = |voter: &Voter| {
-            let is_new = swim.uptime(now.mono) < SILENCE && swim.member(voter.address).is_none();
-            is_new || swim.is_voter_live(voter)
-        };
+        let voters = &record.state.configuration;
+        let may_be_alive = swim.uptime(now.mono) < SILENCE
+            && (voters.old.is_empty()
+                || voters
+                    .has_quorum(&|it| swim.member(it.address).is_none() || swim.is_voter_live(it)));
+        let are_alive = may_be_alive || voters.has_quorum(&|it| swim.is_voter_live(it));
         let constants =
             if claim.is_used() { claim.constants_for(kernel) } else { *kernel.constants() };
         Err(if !record.council.is_some() && !claim.is_used() {
@@ -401,9 +408,9 @@ impl Council {
             RecoverError::Leader
         } else if let Some(at) = self.takeover_at(now.mono) {
             RecoverError::Claim(at.since(now.mono))
-        } else if kernel.constants().claim_lease_ms.is_some() && !claim.is_used() {
+        } else if self.lacks_claim_store() {
             RecoverError::NoClaimStore
-        } else if record.state.configuration.has_quorum(&is_alive) && claim.allows(record.council) {
+        } else if are_alive && claim.allows(record.council) {
             RecoverError::VotersAlive
         } else if let Some(obstacle) = founding::unfitness(kernel, swim, now, &constants) {
             RecoverError::Unfit(obstacle)

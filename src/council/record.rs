@@ -80,12 +80,13 @@ impl Record {
     #[must_use]
     pub fn is_valid(&self) -> bool {
         let State { version, configuration, constants } = &self.state;
-        let is_state_valid = if self.council.is_some() {
-            self.state.is_valid() && version.term <= self.term
+        let is_state_valid = if *version == Version::ZERO {
+            // Version 0.1 has stored no state on a member without a vote, only its council.
+            *configuration == Configuration::EMPTY
+                && (constants.are_valid()
+                    || *constants == Constants::NONE && !self.council.is_some())
         } else {
-            *version == Version::ZERO
-                && *configuration == Configuration::EMPTY
-                && (constants.are_valid() || *constants == Constants::NONE)
+            self.council.is_some() && self.state.is_valid() && version.term <= self.term
         };
         self.node != NOBODY && self.term.is_valid() && is_state_valid
     }

@@ -86,6 +86,8 @@ struct Open {
     deadline: Instant,
     /// `FAR_FUTURE` = no further copy is sent.
     retry_at: Instant,
+    /// A copy has to be sent.
+    is_due: bool,
     answer: Option<(Answered, Address)>,
     is_done: bool,
 }
@@ -123,7 +125,8 @@ impl Requests {
             request,
             first: None,
             deadline,
-            retry_at: now,
+            retry_at: now + RETRY,
+            is_due: true,
             answer: None,
             is_done: false,
         };
@@ -150,6 +153,15 @@ impl Requests {
         self.open.iter().map(|it| it.retry_at).min().unwrap_or(Instant::FAR_FUTURE)
     }
 
+    pub(super) fn handle_timeout(&mut self, now: Instant) {
+        for open in self.open.iter_mut().filter(|it| now >= it.retry_at) {
+            // The last copy needs time for its answer.
+            let is_last = now + RETRY.times(5) >= open.deadline;
+            (open.is_due, open.retry_at) =
+                (true, if is_last { Instant::FAR_FUTURE } else { now + RETRY });
+        }
+    }
+
     /// The next copy that is due, and its receiver.
     pub(super) fn poll_ask(
         &mut self,
@@ -157,10 +169,8 @@ impl Requests {
         now: Instant,
         leader: &dyn Fn() -> Option<Elected>,
     ) -> Option<(Address, Ask)> {
-        for open in self.open.iter_mut().filter(|it| now >= it.retry_at) {
-            // The last copy needs time for its answer.
-            let is_last = now + RETRY.times(5) >= open.deadline;
-            open.retry_at = if is_last { Instant::FAR_FUTURE } else { now + RETRY };
+        for open in self.open.iter_mut().filter(|it| it.is_due && !it.is_done) {
+            open.is_due = false;
             let Some(leader) = leader().filter(|_| now < open.deadline) else { continue };
             let first = *open.first.get_or_insert(leader);
             if open.request == (LeaderRequest::Transfer { to: NOBODY }) && leader.term > first.term

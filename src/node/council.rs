@@ -117,7 +117,7 @@ impl<const N: usize> Node<N> {
         let survives = |lost: &Voter| {
             configuration.has_quorum(&|it| it.id != lost.id && self.is_useful(now, it))
         };
-        self.knows_council() && configuration.voters().all(survives)
+        !configuration.old.is_empty() && configuration.voters().all(survives)
     }
 
     /// This node's record: its council, the voters and the constants. The disk may not have it yet.
@@ -258,6 +258,13 @@ impl<const N: usize> Node<N> {
     /// The answer is no entry. The call then counts as failed.
     pub fn handle_claim(&mut self, now: Instant, entry: Option<&str>) -> Result<(), EntryError> {
         self.with_council(now, |council, swim, now| council.handle_claim(swim, now, entry))
+    }
+
+    /// Whether the council has a claim, and this node has no store to read it from. Then it cannot lead, and gets no
+    /// vote.
+    #[must_use]
+    pub const fn lacks_claim_store(&self) -> bool {
+        self.knows_council() && self.council.lacks_claim_store()
     }
 
     /// The last entry that this node has read from the claim store.

@@ -10,6 +10,8 @@ mod membership;
 mod messages;
 mod parts;
 mod reports;
+#[cfg(test)]
+mod tests;
 
 use clock::{Clock, Reading};
 pub use council::{Leadership, Validity, VoterStatus};

@@ -59,7 +59,9 @@ impl<const N: usize> Api<'_, N> {
         reply: &mut Reply<'_>,
     ) -> Next {
         // A job asks with `job=1` while it waits. It must not wait for what can never happen.
-        match (read_switch(request, "job"), self.holds.never_leads(self.node.status().own.tags)) {
+        let never_leads =
+            self.holds.never_leads(self.node.status().own.tags, self.node.lacks_claim_store());
+        match (read_switch(request, "job"), never_leads) {
             (None, _) => reply.error(StatusCode::BadRequest, content, &"job is 0 or 1"),
             (Some(true), Some(why)) => reply.error(StatusCode::Conflict, content, &why),
             _ => return self.answer_leader(request, None, content, reply),

@@ -155,6 +155,9 @@ impl<const N: usize> Summary<'_, N> {
     fn write_no_leader(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { node, now, voting } = self;
         let voters = node.voters(now.mono);
+        if voters.is_empty() {
+            return f.write_str("no leader: this node remembers a council; start its voters, or see: midge recover --plan");
+        }
         write!(f, "no leader: voters: {}, live: {}", voters.len(), count_live(&voters))?;
         for voter in voters.iter().filter(|it| !it.is_live) {
             write!(f, "; {} ", self.name(voter.address))?;
@@ -239,6 +242,9 @@ impl<const N: usize> Summary<'_, N> {
             Some(slow @ Trouble::Slow) => return write!(f, "; {slow}"),
             Some(trouble) => trouble,
             None if lacks_clock => &NoClock { constants, window: now.window },
+            None if node.may_vote() && node.lacks_claim_store() => {
+                &"the cluster has a claim, and this node has no --bootstrap-cmd"
+            }
             None if voting.awaits_replacement => {
                 &"it is not ready until the leader has replaced the voter that it was"
             }

@@ -22,8 +22,14 @@ pub(super) fn decode(slot: &Slot, bytes: &[u8]) -> Option<Record> {
     let version = Version { term: reader.term()?, seq: reader.varint()? };
     let configuration = Configuration { old: reader.voters()?, new: reader.voters()? };
     // What follows the constants has no meaning any more.
-    let state = State { version, configuration, constants: reader.constants()? };
-    let recoveries = (version.term.token() >> GENERATION_SHIFT) as u32;
+    let mut state = State { version, configuration, constants: reader.constants()? };
+    // A member without a vote has no version, only the term of its last leader.
+    let is_member = version == Version::ZERO && state.configuration == Configuration::EMPTY;
+    let generation = if is_member { term } else { version.term }.token() >> GENERATION_SHIFT;
+    let recoveries = generation as u32;
+    if is_member && id != 0 && state.constants == Constants::NONE {
+        state.constants = Constants::DEFAULT;
+    }
     let record = Record { council: CouncilId { recoveries, id }, node, term, voted_for, state };
 
     let without_council = |node, term| {
@@ -31,8 +37,8 @@ pub(super) fn decode(slot: &Slot, bytes: &[u8]) -> Option<Record> {
         Record { node, term, state, ..Record::EMPTY }
     };
     let mut successor = Reader(&slot[SUCCESSOR_AT..]);
-    // The record of an ended council has no id. That of a member or of an unfinished founding has no version.
-    let record = if id == 0 || version.term == Term::ZERO {
+    // The record of an ended council has no id. That of an unfinished founding has voters, but no term of a leader.
+    let record = if id == 0 || term == Term::ZERO || version.term == Term::ZERO && !is_member {
         without_council(node, term)
     } else if !record.is_valid() {
         return None;

@@ -58,7 +58,7 @@ impl Inner {
 
     /// Lets the job fail for good if this node can never lead.
     fn has_failed(&self, state: &State) -> bool {
-        if let Some(why) = state.holds.never_leads(&state.tags) {
+        if let Some(why) = state.holds.never_leads(&state.tags, state.lacks_claim_store) {
             self.error.get_or_init(|| JobError(why));
         }
         self.error.get().is_some()

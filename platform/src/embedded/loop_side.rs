@@ -345,6 +345,8 @@ impl Embedder for LoopSide {
         let mut state = shared.lock();
         let mut has_changed = self.follow_events(api, &mut state);
         has_changed |= self.change_tags(api, &mut state);
+        let lacks_store = api.node.lacks_claim_store();
+        has_changed |= std::mem::replace(&mut state.lacks_claim_store, lacks_store) != lacks_store;
         has_changed |= self.renew_lease(api, &mut state);
         has_changed |= self.follow_locks(api, &mut state);
         has_changed |= follow_calls(api, &mut state);

@@ -122,6 +122,8 @@ pub(super) struct State {
     pub(super) tags: String,
     /// Which of these tags the program cannot change.
     pub(super) holds: Holds,
+    /// See [`midge::Node::lacks_claim_store`].
+    pub(super) lacks_claim_store: bool,
     /// The changes that the loop has not made yet.
     pub(super) tag_changes: Vec<TagChange>,
     /// When each job for the leader was started, until it has ended for good.
@@ -211,6 +213,7 @@ impl Shared {
                 has_left: false,
                 tags: String::new(),
                 holds: Holds::new(true),
+                lacks_claim_store: false,
                 tag_changes: Vec::new(),
                 jobs: Numbered::new(),
                 locks: Numbered::new(),

@@ -52,6 +52,17 @@ fn survivor_leads_after_most_voters_were_killed_and_they_join_it_when_they_retur
 }
 
 #[test]
+fn job_fails_on_a_node_without_the_command_and_the_status_says_why() {
+    let store = Store::new();
+    let mut council = store.found(1, &[]);
+    council.join(vec![Options { join: vec![council.agents[0].addr().into()], ..voter(&[]) }]);
+    let output = council.agents[1].client(&["lead", "--wait=60", "--", "true"]);
+    assert_eq!(output.status.code(), Some(125), "{output:?}");
+    assert!(stderr(&output).contains("--bootstrap-cmd"), "{output:?}");
+    assert!(run(&council.agents[1], &["status"]).contains("has no --bootstrap-cmd"));
+}
+
+#[test]
 fn new_machine_leads_after_all_were_killed() {
     let store = Store::new();
     let mut council = store.found(1, &[]);

@@ -15,6 +15,8 @@ const TIMEOUT: Micros = 5 * SECOND;
 pub(crate) enum Hindrance {
     /// Answers take so much longer.
     LateAnswers(Micros),
+    /// No call arrives.
+    Down,
     /// Writes change nothing.
     LostWrites,
     /// The hosts have a store of their own, with this entry. That breaks assumption A5.
@@ -59,7 +61,9 @@ impl World {
         let node = self.processes[process].node.as_mut();
         let Some(call) = node.and_then(|it| it.seat_mut().poll_claim(now)) else { return };
         self.store.calls += 1;
-        let is_down = self.now < self.store.down_until;
+        let group = self.net.group(self.processes[process].host);
+        let is_down = self.now < self.store.down_until
+            || self.store.hindrance == Some((group, Hindrance::Down));
         let fails = is_down || chance(&mut self.rng, self.store.failure_ppm);
         if fails {
             let at = self.now + self.between(0, TIMEOUT);
@@ -80,7 +84,7 @@ impl World {
             Some(Hindrance::LateAnswers(late)) => (&mut self.store.entry, true, *late),
             Some(Hindrance::LostWrites) => (&mut self.store.entry, false, 0),
             Some(Hindrance::Replica(entry)) => (entry, true, 0),
-            None => (&mut self.store.entry, true, 0),
+            None | Some(Hindrance::Down) => (&mut self.store.entry, true, 0),
         };
         if let ClaimCall::Swap { old, new } = call
             && may_write

@@ -1,6 +1,6 @@
 //! The files of version 0.1 open with the values in `tests/fixtures/format-1/README.md`.
 
-use midge::council::CouncilId;
+use midge::council::{CouncilId, State};
 
 use super::*;
 
@@ -91,9 +91,16 @@ fn without_council(node: u64, token: u64, constants: Constants) -> Record {
 }
 
 #[test]
-fn member_ended_council_and_unfinished_founding_open_as_no_council() {
+fn member_opens_with_the_council_of_its_voters_and_its_constants() {
+    let (member, voter) = (open("member", 4), open("voter-1", 1));
+    let state = State { constants: constants([1_600, 4_000, 700, 300], 3), ..State::EMPTY };
+    assert_eq!((member.council, member.state), (voter.council, state));
+    assert_eq!((member.node, member.term.token()), (0xf8b6_5fb8_a327_29c0, 3_773_525_706_092_059));
+}
+
+#[test]
+fn ended_council_and_unfinished_founding_open_as_no_council() {
     for (name, host, node, token, times, voters) in [
-        ("member", 4, 0xf8b6_5fb8_a327_29c0, 3_773_525_706_092_059, [1_600, 4_000, 700, 300], 3),
         ("ended", 31, 0xbf80_bc99_d41e_aad1, 3_773_525_706_092_072, [1_200, 1_800, 500, 300], 0),
         ("unfinished-founding", 61, 0xcdfe_6d44_1005_dcc3, 0, [1_400, 2_100, 500, 350], 0),
     ] {

@@ -1,6 +1,6 @@
 //! Rule 12: a fleet with a claim heals itself.
 
-use midge::council::{CLAIM_LEASE_MS, RecoverError, Term};
+use midge::council::{CLAIM_LEASE_MS, JOB_TAG, RecoverError, Term};
 
 use super::founding::expect_recovery;
 use super::*;
@@ -15,6 +15,8 @@ scenarios! {
     all_but_a_few_members_are_killed: 4 of 60;
     all_machines_are_replaced: 12 of 5;
     voters_that_are_cut_off_keep_the_claim: 6 of 5;
+    challenges_of_many_members_make_no_voter_unready: 4 of 13;
+    node_that_loses_the_store_keeps_no_leadership: 8 of 3;
     leader_that_loses_the_store_and_the_fleet_is_replaced: 12 of 5;
     leader_whose_writes_fail_is_replaced: 12 of 5;
     leader_outlasts_a_store_that_is_down_for_30_s: 6 of 4;
@@ -102,6 +104,37 @@ fn voters_that_are_cut_off_keep_the_claim(params: Params) -> Outcome {
     world.cut_off(&world.voters());
     world.throughout("the leader stays", 300 * SECOND, |it| it.leader() == Some(leader))?;
     world.heal();
+    end(world)
+}
+
+fn challenges_of_many_members_make_no_voter_unready(params: Params) -> Outcome {
+    let mut world = cluster_with_claim(params, CLAIM_LEASE_MS)?;
+    let leader = world.on(world.the_leader()?);
+    world.cut_off(&world.voters());
+    for _ in 0..300 {
+        world.run_for(SECOND)?;
+        let is_tolerant = world.call(leader, |node, now| node.is_fault_tolerant(now));
+        world.ensure(is_tolerant == Some(true), "three ready voters")?;
+    }
+    world.heal();
+    end(world)
+}
+
+/// A node with a job has only read that there is no entry yet.
+fn node_that_loses_the_store_keeps_no_leadership(params: Params) -> Outcome {
+    let lease_ms = [0, 9_000][params.seed as usize % 2];
+    let mut world = hosts(params, council_rules(params));
+    world.net.set_group(0, 1);
+    world.store.hindrance = Some((1, Hindrance::LostWrites));
+    world.start(0, &claimer(params.nodes, lease_ms));
+    world.set_tags(world.on(0), JOB_TAG);
+    world.run_for(5 * SECOND)?;
+    world.store.hindrance = Some((1, Hindrance::Down));
+    (1..params.nodes).for_each(|host| _ = world.start(host, &claimer(params.nodes, lease_ms)));
+    world.run_for(HEALED_WITHIN)?;
+    world.throughout("a leader", 120 * SECOND, |it| it.leader().is_some())?;
+    world.store.hindrance = None;
+    world.run_for(30 * SECOND)?;
     end(world)
 }
 
