@@ -14,7 +14,7 @@ use super::message::Mood;
 use super::term::NOBODY;
 use crate::address::Address;
 use crate::limits::VOTERS;
-use crate::member::Swim;
+use crate::member::{Member, Swim};
 use crate::rng::mix;
 use crate::time::{Duration, Instant};
 
@@ -272,9 +272,8 @@ impl Founding {
         } else {
             1
         };
-        // A member that never votes may know only membership.
         let is_answered =
-            core::mem::take(&mut self.has_answer) || swim.possible_voters().next().is_none();
+            core::mem::take(&mut self.has_answer) || needs_no_answer(swim, now.mono - round);
         self.round_at = now.mono + round;
         self.asks_left = if self.is_alone() { ASKED } else { self.list.len() };
 
@@ -364,6 +363,14 @@ impl Founding {
             sum.wrapping_add(mix(mix(mix(low) ^ high) ^ u64::from(address.port())))
         })
     }
+}
+
+/// Whether this node is alone, or has heard from a member `since` then and none may vote: such members may know only
+/// membership.
+fn needs_no_answer<const N: usize>(swim: &Swim<N>, since: Instant) -> bool {
+    let is_heard = |it: Member<'_>| swim.last_received(it.address).is_some_and(|at| at >= since);
+    !swim.has_live_peers()
+        || swim.possible_voters().next().is_none() && swim.live_peers().any(is_heard)
 }
 
 fn round<const N: usize>(swim: &Swim<N>) -> Duration {

@@ -155,10 +155,10 @@ impl<const N: usize> Summary<'_, N> {
     fn write_no_leader(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { node, now, voting } = self;
         let voters = node.voters(now.mono);
-        if voters.is_empty() {
-            return f.write_str("no leader: this node remembers a council; start its voters, or see: midge recover --plan");
+        match voters.len() {
+            0 => f.write_str("no leader: this node does not know the voters")?,
+            all => write!(f, "no leader: voters: {all}, live: {}", count_live(&voters))?,
         }
-        write!(f, "no leader: voters: {}, live: {}", voters.len(), count_live(&voters))?;
         for voter in voters.iter().filter(|it| !it.is_live) {
             write!(f, "; {} ", self.name(voter.address))?;
             match voter.state {

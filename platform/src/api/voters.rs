@@ -33,6 +33,10 @@ Too few voters are left to elect a leader. If you can, start the missing ones.
 If they are lost for good, make sure that they stay off. Then run this on one
 node only, which becomes the only voter: midge recover --force";
 
+const MAY_RECOVER: &str = "\
+This node does not know the voters. If one is left, ask there. If all are lost
+for good, make sure that they stay off. Then run: midge recover --force";
+
 // Where the columns of the text begin.
 const ADDRESS: usize = 20;
 const STATE: usize = 42;
@@ -134,6 +138,7 @@ impl<const N: usize> Api<'_, N> {
             is_tolerant.into(),
             trouble.is_none().into(),
         ];
+        let knows_voters = !record.state.configuration.old.is_empty();
         let texts = &[if trouble.is_some() { "No recovery here: " } else { "" }];
         let write = |page: &mut TextBuffer<'_>, what, in_json| match (what, &trouble) {
             (b'c', _) => members::write_id(page, in_json, record.council.id),
@@ -141,7 +146,7 @@ impl<const N: usize> Api<'_, N> {
             (b'v', _) => write_version(page, in_json, record.state.version),
             (_, Some(trouble)) => show(page, in_json, trouble),
             _ if in_json => none(page, in_json),
-            _ => page.push(CAN_RECOVER.as_bytes()),
+            _ => page.push(if knows_voters { CAN_RECOVER } else { MAY_RECOVER }.as_bytes()),
         };
         fill_form(page, in_json, templates, &Values { numbers, texts, write: &write });
     }

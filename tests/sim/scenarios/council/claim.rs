@@ -109,11 +109,11 @@ fn voters_that_are_cut_off_keep_the_claim(params: Params) -> Outcome {
 
 fn challenges_of_many_members_make_no_voter_unready(params: Params) -> Outcome {
     let mut world = cluster_with_claim(params, CLAIM_LEASE_MS)?;
-    let leader = world.on(world.the_leader()?);
+    let leader = world.the_leader()?;
     world.cut_off(&world.voters());
     for _ in 0..300 {
         world.run_for(SECOND)?;
-        let is_tolerant = world.call(leader, |node, now| node.is_fault_tolerant(now));
+        let is_tolerant = world.call(world.on(leader), |node, now| node.is_fault_tolerant(now));
         world.ensure(is_tolerant == Some(true), "three ready voters")?;
     }
     world.heal();
