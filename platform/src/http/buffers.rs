@@ -25,14 +25,12 @@ const MOST: usize = INPUT_BYTES.div_ceil(BLOCK_BYTES) + PAGE_BYTES / BLOCK_BYTES
 /// Tests have few slots, and nearly as many blocks as an agent.
 const SHARED: usize = if cfg!(test) { 4_096 } else { SHARE * SLOTS };
 
-/// All connections with their bytes, 1.5 MiB. [`EMPTY`](Self::EMPTY) has only zero bytes, and Linux uses RAM for a
-/// memory page of zeros only after the server has written to it.
+/// All connections with their bytes, 1.7 MiB. [`EMPTY`](Self::EMPTY) has only zero bytes, and Linux uses RAM for a
+/// memory page of zeros only after the server has written to it. In this order, a few connections touch few pages.
 #[derive(Debug)]
+#[repr(C, align(4096))]
 pub struct Buffers {
     pub(super) buffer: Buffer,
-    pub(super) blocks: Blocks,
-    /// The connection of each slot; `None` = the slot is free. The list grows only when all its slots are in use.
-    pub(super) connections: Vec<Option<Connection>, SLOTS>,
     pub(super) free: Slots,
     /// The connections with an event, a deadline that has passed, or news for them alone.
     pub(super) ready: Slots,
@@ -44,6 +42,9 @@ pub struct Buffers {
     /// The connections that wait, for each [`Topic`](super::Topic).
     pub(super) topics: [Slots; 3],
     pub(super) deadlines: Deadlines,
+    pub(super) blocks: Blocks,
+    /// The connection of each slot; `None` = the slot is free. The list grows only when all its slots are in use.
+    pub(super) connections: Vec<Option<Connection>, SLOTS>,
 }
 
 #[derive(Debug)]
@@ -101,10 +102,11 @@ struct Block {
 }
 
 #[derive(Debug)]
+#[repr(C)]
 pub(super) struct Blocks {
+    free: Chain,
     /// The list grows only when no block is free.
     all: Vec<Block, { SHARED + MOST }>,
-    free: Chain,
 }
 
 impl Blocks {
