@@ -234,21 +234,29 @@ pub(crate) unsafe fn fork_silently() -> Result<libc::pid_t, Errno> {
     unsafe { fork(0).or_else(|_| fork(libc::SIGCHLD)) }
 }
 
-/// The last descriptor that `close_files` closes. A new descriptor gets the lowest free number, and few files are open,
-/// so all descriptors are lower.
-const LAST_DESCRIPTOR: RawFd = 1_023;
+/// The last descriptor that `close_files` closes before Linux 5.9. A new descriptor gets the lowest free number, and an
+/// agent opens fewer files.
+const LAST_DESCRIPTOR: RawFd = 4_095;
 
 /// Closes all descriptors from `first` on, except those in `kept`. A forked copy of the agent calls this. Otherwise, a
-/// copy that hangs on a disk would keep the agent's port and lock after the agent has ended.
+/// copy that hangs on a disk would keep the connections of clients open, and the agent's port and lock after its end.
 ///
 /// # Safety
 /// Nothing in this process uses these descriptors any more, nor drops their owners.
 pub(crate) unsafe fn close_files(first: RawFd, kept: &[RawFd]) {
-    for fd in first..=LAST_DESCRIPTOR {
-        if !kept.contains(&fd) {
-            // SAFETY: the caller promises it.
-            unsafe { libc::close(fd) };
+    let mut from = first;
+    loop {
+        let next_kept = kept.iter().copied().filter(|fd| *fd >= from).min();
+        let last = next_kept.map_or(RawFd::MAX, |fd| fd - 1);
+        // SAFETY: the caller promises it, and all arguments are numbers.
+        if from <= last && unsafe { libc::syscall(libc::SYS_close_range, from, last, 0) } != 0 {
+            for fd in from..=last.min(LAST_DESCRIPTOR) {
+                // SAFETY: the caller promises it.
+                unsafe { libc::close(fd) };
+            }
         }
+        let Some(fd) = next_kept else { return };
+        from = fd + 1;
     }
 }
 

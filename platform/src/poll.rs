@@ -39,7 +39,7 @@ pub(crate) fn errno(error: io::Error) -> Errno {
     Errno::from_raw(error.raw_os_error().unwrap_or_default())
 }
 
-/// The registered sources. Closing a source removes it.
+/// The registered sources.
 #[derive(Debug)]
 pub struct Poll(mio::Poll);
 
@@ -70,6 +70,12 @@ impl Poll {
         let fd = source.as_fd().as_raw_fd();
         let watched = self.0.registry().reregister(&mut SourceFd(&fd), token, interest.into());
         watched.map_err(errno)
+    }
+
+    /// Removes a source. Closing it is not enough while a forked process has a copy: its events would go on.
+    pub fn remove(&self, source: impl AsFd) {
+        // This fails only for a source that is not registered.
+        let _ = self.0.registry().deregister(&mut SourceFd(&source.as_fd().as_raw_fd()));
     }
 
     /// Waits for events, but not longer than `timeout`. `None` = no limit.

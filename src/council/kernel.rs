@@ -31,7 +31,7 @@ pub struct Settings {
     pub address: Address,
     /// See [`Config::require_clock`](crate::Config::require_clock).
     pub require_clock: bool,
-    /// [`Rules::ALL`], except in a test.
+    /// All of them, except in a test.
     pub rules: Rules,
 }
 

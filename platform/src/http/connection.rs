@@ -108,6 +108,10 @@ impl Connection {
         self.transport.watch(poll, token)
     }
 
+    pub(super) fn unwatch(&self, poll: &Poll) {
+        self.transport.unwatch(poll);
+    }
+
     pub(super) fn watch_output(&mut self, poll: &Poll, token: Token) {
         self.transport.watch_output(poll, token);
     }

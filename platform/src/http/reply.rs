@@ -250,6 +250,7 @@ impl<'a> Reply<'a> {
         let values = Values { texts: &[status.code()], write: &write, ..Values::NONE };
         let content = if content == ContentType::Text { content } else { ContentType::Json };
         self.answer(status, content, "!a\n|{\"error\":!a,\"code\":$a}\n", &values);
+        self.page.hide_keys();
     }
 
     /// Fills in a template, and answers with the result. `templates` contains one template for text and one for JSON:

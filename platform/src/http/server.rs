@@ -168,7 +168,7 @@ impl<'b, L: Listener> Server<'b, L> {
     /// is still something to do.
     #[must_use]
     pub fn run<A: App>(&mut self, now: Instant, poll: &Poll, app: &mut A) -> bool {
-        self.close_abandoned(app);
+        self.close_abandoned(poll, app);
         while let Some((deadline, slot)) = self.memory.deadlines.first()
             && deadline <= now
         {
@@ -224,16 +224,16 @@ impl<'b, L: Listener> Server<'b, L> {
         connection.load(buffer, blocks);
         let step = connection.take_turn(buffer, &mut turn);
         room.waiting += usize::from(connection.has_place());
-        if step == Step::Close {
+        if step == Step::Close || connection.is_abandoned() {
             connection.abandon(buffer, app);
-            return self.remove(slot);
+            return self.remove(slot, poll);
         }
         connection.store(buffer, blocks);
         connection.watch_output(poll, token);
         crowd.set(slot, step == Step::Continue);
         let (deadline, topic) = (connection.deadline(), connection.topic());
         self.schedule(slot, deadline, topic);
-        self.free_blocks(app);
+        self.free_blocks(poll, app);
     }
 
     /// Notes when a slot needs its next turn, and what wakes it earlier.
@@ -250,18 +250,25 @@ impl<'b, L: Listener> Server<'b, L> {
 
     /// Closes a connection between its turns. Calls [`App::abandon`] if the client does not get the rest of an answer.
     /// With a `limit`, the client gets the error `busy` if that is possible.
-    fn close(&mut self, slot: usize, limit: Option<&dyn fmt::Display>, app: &mut impl App) {
+    fn close(
+        &mut self,
+        slot: usize,
+        limit: Option<&dyn fmt::Display>,
+        poll: &Poll,
+        app: &mut impl App,
+    ) {
         let Buffers { buffer, blocks, connections, .. } = &mut *self.memory;
         let Some(connection) = &mut connections[slot] else { return };
         connection.load(buffer, blocks);
         connection.abandon(buffer, app);
         self.stats.busy += u64::from(limit.is_some_and(|why| connection.send_busy(buffer, why)));
-        self.remove(slot);
+        self.remove(slot, poll);
     }
 
     /// Frees the slot of a connection that keeps no blocks.
-    fn remove(&mut self, slot: usize) {
+    fn remove(&mut self, slot: usize, poll: &Poll) {
         if let Some(connection) = self.memory.connections[slot].take() {
+            connection.unwatch(poll);
             let room = &mut self.rooms[usize::from(connection.is_guest())];
             room.served -= 1;
             room.waiting -= usize::from(connection.has_place());
@@ -272,11 +279,11 @@ impl<'b, L: Listener> Server<'b, L> {
 
     /// Closes connections whose clients have gone. This frees their places and their locks for new requests, which the
     /// server handles later in the same run.
-    fn close_abandoned(&mut self, app: &mut impl App) {
+    fn close_abandoned(&mut self, poll: &Poll, app: &mut impl App) {
         let mut from = 0;
         while let Some(slot) = self.memory.ready.next(from) {
             if matches!(self.memory.connections.get(slot), Some(Some(it)) if it.is_abandoned()) {
-                self.close(slot, None, app);
+                self.close(slot, None, poll, app);
             }
             from = slot + 1;
         }
@@ -290,7 +297,7 @@ impl<'b, L: Listener> Server<'b, L> {
 
     /// Makes sure that the next connection can keep its bytes. Closes connections that have more than their share:
     /// first those that the server waits for, and of those the largest.
-    fn free_blocks(&mut self, app: &mut impl App) {
+    fn free_blocks(&mut self, poll: &Poll, app: &mut impl App) {
         while self.memory.blocks.are_short()
             && let Some((_, slot)) = self.lowest(|it| {
                 (it.kept_blocks() > SHARE).then(|| (it.is_waiting(), usize::MAX - it.kept_blocks()))
@@ -298,7 +305,7 @@ impl<'b, L: Listener> Server<'b, L> {
         {
             self.stats.evicted += 1;
             let why = "unfinished requests fill the limit of 1 MiB at this agent; try again";
-            self.close(slot, Some(&why), app);
+            self.close(slot, Some(&why), poll, app);
         }
     }
 
@@ -335,7 +342,7 @@ impl<'b, L: Listener> Server<'b, L> {
     fn admit<A: App>(&mut self, connection: Connection, now: Instant, poll: &Poll, app: &mut A) {
         self.stats.connections += 1;
         let is_guest = connection.is_guest();
-        self.make_room(is_guest, now, app);
+        self.make_room(is_guest, now, poll, app);
         let Buffers { connections, free, .. } = &*self.memory;
         let slot = free.next(0).unwrap_or(connections.len());
         if connection.watch(poll, self.token(slot)).is_err() {
@@ -353,7 +360,7 @@ impl<'b, L: Listener> Server<'b, L> {
 
     /// If the room is full, closes the oldest connection of the lowest [`Rank`] that has no place to wait. There is
     /// one, because a room has fewer places than connections. So no client can keep a new one out.
-    fn make_room(&mut self, is_guest: bool, now: Instant, app: &mut impl App) {
+    fn make_room(&mut self, is_guest: bool, now: Instant, poll: &Poll, app: &mut impl App) {
         let Room { served, most_served, .. } = self.rooms[usize::from(is_guest)];
         if served == most_served
             && let Some(((rank, _), slot)) = self
@@ -361,7 +368,7 @@ impl<'b, L: Listener> Server<'b, L> {
         {
             self.stats.evicted += u64::from(rank != Rank::Draining);
             let why = format_args!("this agent is at its limit of {served} connections; try again");
-            self.close(slot, (rank == Rank::Active).then_some(&why), app);
+            self.close(slot, (rank == Rank::Active).then_some(&why), poll, app);
         }
     }
 }

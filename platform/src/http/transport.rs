@@ -46,6 +46,10 @@ impl Transport {
         poll.add(&self.socket, token, Interest::Read)
     }
 
+    pub(super) fn unwatch(&self, poll: &Poll) {
+        poll.remove(&self.socket);
+    }
+
     /// If the socket is full, makes epoll report when it can be written again. A socket that is never full needs no
     /// such reports, which would only wake the loop.
     pub(super) fn watch_output(&mut self, poll: &Poll, token: Token) {

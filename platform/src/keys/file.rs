@@ -44,7 +44,7 @@ impl KeyFileError {
     pub(crate) fn write(&self, f: &mut fmt::Formatter<'_>, path: &str) -> fmt::Result {
         match self {
             Self::System(Errno::EACCES) => {
-                f.write_str("Permission denied: the user of the agent has to own the file")
+                f.write_str("Permission denied: give the file to the user of the agent, or to root and the agent's group with mode 640")
             }
             Self::System(error) => write!(f, "{}", Reason(*error)),
             Self::NotAFile => f.write_str("not a regular file"),
@@ -163,12 +163,13 @@ pub fn parse(text: &[u8]) -> Result<Keyring, KeyFileError> {
 fn parse_keys(text: &[u8]) -> Result<Keys, KeyFileError> {
     let (mut keys, mut result) = (Keys::new(), Ok(()));
     each_line(text, &mut |number, line| {
-        if result.is_ok() {
-            result = match parse_key(line) {
+        // A file of environment variables has only one line for all keys.
+        for word in line.split(',') {
+            result = result.and_then(|()| match parse_key(word.trim_ascii()) {
                 None => Err(KeyFileError::Line(number)),
                 Some(key) if keys.contains(&key) => Ok(()),
                 Some(key) => keys.push(key).map_err(|_| KeyFileError::Full),
-            };
+            });
         }
     });
     result?;
@@ -269,6 +270,8 @@ mod tests {
         let both = parse(format!("# new\n{OTHER} # of May\n\n{HEX}\n").as_bytes()).unwrap();
         assert_eq!(both.in_use(), parse(OTHER.as_bytes()).unwrap().in_use());
         assert_eq!(both.fingerprints().count(), 2);
+        let in_one_line = parse(format!("{OTHER}, {HEX}").as_bytes()).unwrap();
+        assert!(in_one_line.fingerprints().eq(both.fingerprints()));
     }
 
     #[test]

@@ -1,10 +1,12 @@
 //! One agent with thousands of clients.
 
 use std::fs;
+use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::process::Output;
 
 use midge_agent::http::{SERVED, WAITING};
+use nix::sys::signal::Signal;
 
 use crate::electing::{Council, LONG_LEASE};
 use crate::harness::crowd::{crowd, head, next_page, token_in};
@@ -95,4 +97,41 @@ fn agent_raises_its_limit_of_open_files_but_not_that_of_its_programs() {
         Ok(limit) if limit == "100\n" => Ok(()),
         other => Err(format!("{other:?}")),
     });
+}
+
+#[test]
+fn hook_that_runs_keeps_no_connection_open() {
+    let directory = Directory::new();
+    let (hook, started) = (directory.path("hook"), directory.path("started"));
+    let script = format!(
+        "#!/bin/sh\n[ $MIDGE_EVENT_KIND != member_joined ] || {{ : >{started:?}; exec sleep 600; }}\n"
+    );
+    write_program(&hook, &script);
+    let more = vec![format!("--on-event={}", hook.display())];
+    let agent = Agent::start(&Options { more, ..Options::default() });
+    agent.wait_until_ready();
+    let mut clients = crowd(&agent, 1_100, &head("GET /healthz"));
+    clients.iter().for_each(|it| assert!(next_page(it).starts_with("HTTP/1.1 200 ")));
+    let _other = Agent::start(&Options { join: vec![agent.addr().into()], ..Options::default() });
+    eventually("the hook runs", || fs::metadata(&started).map_err(|why| why.to_string()));
+
+    let mut last = clients.pop().unwrap();
+    last.write_all(b"GET /healthz HTTP/1.0\r\n\r\n").unwrap();
+    last.read_to_end(&mut Vec::new()).unwrap();
+    // The agent has closed its side, and no other process has it.
+    eventually("the connection is closed", || last.write_all(b"x").err().ok_or_else(String::new));
+}
+
+#[test]
+fn client_that_asks_and_goes_at_once_leaves_no_waiter() {
+    let council = Council::found(1, LONG_LEASE);
+    let agent = &council.agents[0];
+    let mut client = crowd(agent, 1, &head("GET /healthz")).remove(0);
+    next_page(&client);
+    agent.signal(Signal::SIGSTOP);
+    client.write_all(head("GET /v1/inbox").as_bytes()).unwrap();
+    client.shutdown(Shutdown::Both).unwrap();
+    agent.signal(Signal::SIGCONT);
+    let (_, answer) = request(agent.api(), "POST", "/v1/send?timeout=5").unwrap();
+    assert!(answer.contains("no_handler"), "{answer}");
 }

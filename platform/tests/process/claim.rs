@@ -5,6 +5,7 @@ use nix::sys::signal::Signal;
 use crate::claim_store::Store;
 use crate::electing::{Council, hosts, voter};
 use crate::harness::{Agent, Options, eventually, run, stderr};
+use crate::lead_status::lead;
 
 /// New machines, and then those of the first fleet, with their state directories.
 #[test]
@@ -56,7 +57,7 @@ fn job_fails_on_a_node_without_the_command_and_the_status_says_why() {
     let store = Store::new();
     let mut council = store.found(1, &[]);
     council.join(vec![Options { join: vec![council.agents[0].addr().into()], ..voter(&[]) }]);
-    let output = council.agents[1].client(&["lead", "--wait=60", "--", "true"]);
+    let output = lead(&council.agents[1], &["--wait=60", "--", "true"]).output().unwrap();
     assert_eq!(output.status.code(), Some(125), "{output:?}");
     assert!(stderr(&output).contains("--bootstrap-cmd"), "{output:?}");
     assert!(run(&council.agents[1], &["status"]).contains("has no --bootstrap-cmd"));

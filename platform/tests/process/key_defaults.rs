@@ -155,3 +155,15 @@ fn key_in_the_place_of_any_value_is_not_printed() {
         assert!(!agent.log().contains(&key[8..28]), "{}", agent.log());
     }
 }
+
+#[test]
+fn error_of_a_request_shows_no_key() {
+    let agent = Agent::start(&Options::default());
+    agent.wait_until_ready();
+    let key = "5e".repeat(32);
+    for path in ["keys?", "join?addr=", "forget?node=", "log?level="] {
+        let (status, answer) =
+            crate::harness::request(agent.api(), "POST", &format!("/v1/{path}{key}")).unwrap();
+        assert!(status >= 400 && !answer.contains(&key[..41]), "{answer}");
+    }
+}

@@ -93,7 +93,7 @@ fn voter_that_returns_without_the_key_in_use_keeps_its_vote() {
     cluster.crash(&[2]);
     run(&cluster.agents()[0], &["key", "use", &second]);
     cluster.council.restart(&[2]);
-    cluster.agents()[2].wait_for_log(&[&format!("key={second}"), "the key file does not have it"]);
+    cluster.agents()[2].wait_for_log(&[&format!("key={second}"), "does not have it"]);
     cluster.wait_for_all(3, |_| true);
     cluster.council.wait_for_three_live_voters();
     refused(&cluster.agents()[0], &["key", "remove", &first], &["n2 ", "seals with this key"]);
