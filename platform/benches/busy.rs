@@ -37,6 +37,9 @@ fn main() {
         ("lock_waiters", &[(1_000, "PUT /v1/locks/held?wait=3600"), (1_000, "GET /v1/inbox")]),
     ];
     let results = kinds.map(|(kind, requests)| measure(kind, requests));
+    let row = |show: fn(&(usize, f64)) -> String| results.each_ref().map(show).join(" / ");
+    println!("numbers: {}::measure/bytes {} B", file!(), row(|it| it.0.to_string()));
+    println!("numbers: {}::measure/locks {}", file!(), row(|it| format!("{:.2}x", it.1)));
     assert!(results.iter().all(|(bytes, _)| *bytes <= MOST_BYTES), "a connection costs too much");
     assert!(results.iter().all(|(_, ratio)| *ratio <= MOST_RATIO), "connections slow locks down");
 }

@@ -56,7 +56,8 @@ fn survivor_leads_after_most_voters_were_killed_and_they_join_it_when_they_retur
 fn job_fails_on_a_node_without_the_command_and_the_status_says_why() {
     let store = Store::new();
     let mut council = store.found(1, &[]);
-    council.join(vec![Options { join: vec![council.agents[0].addr().into()], ..voter(&[]) }]);
+    let join = vec![council.agents[0].addr().into()];
+    council.join(vec![Options { join, ..voter(&["--state-dir=STATE"]) }]);
     let output = lead(&council.agents[1], &["--wait=60", "--", "true"]).output().unwrap();
     assert_eq!(output.status.code(), Some(125), "{output:?}");
     assert!(stderr(&output).contains("--bootstrap-cmd"), "{output:?}");
