@@ -14,7 +14,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use midge::{Address, Duration, Instant};
-use midge_agent::dns::resolver::Resolver;
+use midge_agent::discovery::dns::resolver::Resolver;
 use midge_fuzz::Input;
 
 /// The input chooses how many of these nameservers the resolver gets. If it gets none, it asks those in `resolv.conf`.

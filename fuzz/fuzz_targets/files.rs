@@ -8,9 +8,9 @@
 
 use libfuzzer_sys::fuzz_target;
 use midge::Address;
-use midge_agent::address::{Target, parse_ip};
-use midge_agent::dns::{Addresses, hosts};
-use midge_agent::seeds::{Seeds, Source};
+use midge_agent::discovery::address::{Target, parse_ip};
+use midge_agent::discovery::dns::{Addresses, hosts};
+use midge_agent::discovery::seeds::{Seeds, Source};
 
 const SEED: Address = Address::v4([192, 0, 2, 1], 6434);
 const HOST: &str = "seed.example";

@@ -17,8 +17,8 @@ use midge_agent::http::{
     App, Basis, Buffers, ContentType, Cursor, Listener, Next, Reply, Request, Server, StatusCode,
     Verb,
 };
-use midge_agent::poll::{Events, Poll, Token};
-use midge_agent::socket::Socket;
+use midge_agent::sys::poll::{Events, Poll, Token};
+use midge_agent::sys::socket::Socket;
 use midge_fuzz::Input;
 use nix::errno::Errno;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};

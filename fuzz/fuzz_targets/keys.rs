@@ -8,8 +8,8 @@
 
 use libfuzzer_sys::fuzz_target;
 use midge::seal::{Fingerprint, Key, Keyring, XChaCha20Poly1305};
-use midge_agent::keys::file;
-use midge_agent::keys::orders::{Choice, Question, Report};
+use midge_agent::services::keys::file;
+use midge_agent::services::keys::orders::{Choice, Question, Report};
 use midge_fuzz::Input;
 
 fuzz_target!(|input: &[u8]| {

@@ -28,7 +28,7 @@ use midge::council::Constants;
 use midge::limits::MTU_BYTES;
 use midge::message::{Kind, Messages};
 use midge::{Address, Config, Node};
-use midge_agent::monotonic::now;
+use midge_agent::clock::monotonic::now;
 
 /// The number of measurements for each of `bare`, `nodes` and `clients`. Only the shortest time counts, because other
 /// programs on the machine can slow a measurement down.

@@ -85,68 +85,25 @@
 //! loop in one thread serves the UDP socket and the local HTTP API. Nothing in the loop blocks, and `midge agent` does
 //! not use the heap after its start.
 //!
-//! - `embedded`: the agent as a part of a program
-//! - `cli`: the command line
-//! - `agent`: the start and the loop of the agent
-//! - [`api`]: the endpoints of the local API; [`http`]: their HTTP server
-//! - [`seeds`]: the addresses and names that the node joins through
-//! - [`dns`]: finds the addresses of a name; [`address`]: reads addresses and names
-//! - `logger`: writes the log to stderr without blocking
-//! - `child`: programs that the agent runs
-//! - `job`: a command that runs only while a lease is held
-//! - [`council_file`]: the file with the record of the node
-//! - [`clock`]: true time, from the ClockBound daemon; [`monotonic`]: monotonic time
-//! - `clock_steps`: notices steps of the monotonic clock
-//! - [`arena`]: the small allocator of the program `midge`
-//! - `group`: looks up user groups in `/etc/group`
-//! - [`locks`], [`messages`]: the locks and the messages of this agent's clients
-//! - [`poll`]: waits for events; [`socket`]: sockets, and the path of the API
-//! - [`keys`]: the keys of the cluster
-//! - `files`: reads and replaces small files; `lines`: splits the texts of files and options into words
-//! - `helper`: a process or thread for work that may block
-//! - [`manual`]: the man page and completions, which `make manual` writes
-//! - [`tags`]: changes the tags of this node
-//! - `text`: searches and parses text
-//! - `os`: what the operating system provides, such as random bytes
+//! `docs/architecture.md` lists its folders.
 
 /// The tests compile and run the examples of `docs/embed.md`.
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/embed.md")]
 mod embed {}
 
-pub mod address;
-mod agent;
 pub mod api;
-pub mod arena;
-mod child;
 mod cli;
 pub mod clock;
-mod clock_steps;
-pub mod council_file;
-pub mod dns;
+pub mod discovery;
 mod embedded;
-mod files;
-mod group;
-mod helper;
 pub mod http;
-mod job;
-pub mod keys;
-mod lines;
-pub mod locks;
-mod logger;
-pub mod messages;
-pub mod monotonic;
-mod os;
-#[cfg(test)]
-mod own_descriptors;
-pub mod poll;
-mod redact;
-pub mod seeds;
-pub mod socket;
-pub mod tags;
-mod text;
-#[cfg(test)]
-mod zeroed;
+mod mini;
+mod programs;
+mod runtime;
+pub mod services;
+pub mod state;
+pub mod sys;
 
 use std::ffi::{c_char, c_int};
 
@@ -157,7 +114,7 @@ pub use embedded::{
     Lease, Lock, LockError, LockRequest, Lost, Member, MemberAnswer, Message, MessageError,
     SendRequest, Sending, Shutdown, StartError, Starting, TagError, Unanswered,
 };
-use os::Strings;
+use sys::os::{self, Strings};
 
 /// Runs the program `midge` and returns its exit status.
 ///
@@ -177,7 +134,7 @@ pub unsafe fn run(arguments: *const *const c_char, environment: *const *const c_
 pub unsafe fn run_mini(arguments: *const *const c_char, environment: *const *const c_char) -> ! {
     // SAFETY: `begin` has the same conditions as this function.
     let (arguments, environment) = unsafe { begin(arguments, environment) };
-    agent::run_mini(arguments, environment)
+    mini::run(arguments, environment)
 }
 
 /// Prepares the process. Returns the arguments after the name of the program, and the environment.

@@ -4,7 +4,7 @@
 
 use std::ffi::{c_char, c_int};
 
-use midge_agent::arena::Arena;
+use midge_agent::sys::arena::Arena;
 
 // SAFETY: the program starts no thread.
 #[global_allocator]

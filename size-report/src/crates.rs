@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn paths_of_variables_have_no_hashes() {
         let name = ".bss._RNvNtCsdpmFal1ZTxz_11midge_agent5agent4NODE";
-        assert_eq!(path_of_symbol(name).as_deref(), Some("midge_agent::agent::NODE"));
+        assert_eq!(path_of_symbol(name).as_deref(), Some("midge_agent::runtime::NODE"));
         assert_eq!(path_of_symbol("COMMON"), None);
     }
 

@@ -9,7 +9,7 @@ use midge::Address;
 use super::arguments::Refusal;
 use crate::http::reply::BODY_ROOM;
 use crate::http::{Reply, StatusCode, TextBuffer, Values, fill, json};
-use crate::text::printable;
+use crate::sys::text::printable;
 
 /// The address and name of a member.
 type Member<'a> = (Address, &'a str);

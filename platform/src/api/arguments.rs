@@ -5,9 +5,9 @@ use core::fmt;
 use midge::{Address, Duration, Member};
 
 use super::Api;
-use crate::address::{DEFAULT_PORT, parse_address};
+use crate::discovery::address::{DEFAULT_PORT, parse_address};
 use crate::http::{ContentType, Next, Reply, Request, StatusCode};
-use crate::text::{cut, parse_decimal, parse_id, parts, same_word};
+use crate::sys::text::{cut, parse_decimal, parse_id, parts, same_word};
 
 /// The greatest length of an argument that names a member, in bytes.
 pub(super) const NODE_BYTES: usize = 64;

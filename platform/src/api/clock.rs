@@ -10,13 +10,13 @@ use nix::errno::Errno;
 
 use super::Api;
 use crate::clock::disruptions::{Disruption, Disruptions, Signs};
+use crate::clock::monotonic::now_and_slept;
 use crate::clock::{Cause, Clock, Trouble};
 use crate::http::{
     ContentType, Reply, Request, StatusCode, TextBuffer, Values, fill, fill_form, none, show,
 };
-use crate::logger::{say, write_date};
-use crate::monotonic::now_and_slept;
-use crate::os;
+use crate::sys::logger::{say, write_date};
+use crate::sys::os;
 
 const NS_PER_S: i64 = 1_000_000_000;
 const NS_PER_MS: u64 = 1_000_000;

@@ -10,7 +10,7 @@ use super::leader_requests::status_of;
 use crate::http::{
     ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer, Values, none,
 };
-use crate::text::parse_number;
+use crate::sys::text::parse_number;
 
 /// The names of the constants that can be changed, as arguments and in the answer.
 pub(crate) const CONSTANTS: [&str; 5] =

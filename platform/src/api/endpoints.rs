@@ -21,8 +21,8 @@ use super::leader_requests::token_in;
 use super::messages::number_in;
 use super::{METRICS, guest};
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, Verb};
-use crate::locks::ConnectionId;
-use crate::text::cut;
+use crate::services::locks::ConnectionId;
+use crate::sys::text::cut;
 use Access::{Ask, Change, Message, Monitor, Read, Receive, Release, Take};
 use Answer::{Page, Pages};
 

@@ -10,7 +10,7 @@ use midge::{Leadership, Validity};
 use super::Api;
 use super::endpoints::Endpoint;
 use crate::http::{Basis, Reply, Request};
-use crate::os;
+use crate::sys::os;
 
 /// A bit of [`Basis::kind`]. If this bit is 0, this node leads, and `kind` is its fencing token.
 ///

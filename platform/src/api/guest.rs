@@ -2,9 +2,9 @@
 //! hosts have no access.
 
 use super::{HTTP, UNIX};
-use crate::address::{HTTP_PORT, Target, parse_target};
+use crate::discovery::address::{HTTP_PORT, Target, parse_target};
 use crate::http::Request;
-use crate::text::same_word;
+use crate::sys::text::same_word;
 
 /// Returns why the API refuses a request, or `None` if it accepts the request.
 ///

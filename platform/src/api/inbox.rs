@@ -9,8 +9,8 @@ use super::arguments::{content_type, read_seconds, read_switch, refuse_with};
 use super::locks::LEAVING;
 use super::messages::TOO_MANY;
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, Values};
-use crate::messages::{ANSWER_TIMEOUT, AnswerError, Kinds, Reaction, Received};
-use crate::text::{parse_number, parts};
+use crate::services::messages::{ANSWER_TIMEOUT, AnswerError, Kinds, Reaction, Received};
+use crate::sys::text::{parse_number, parts};
 
 pub(super) const INBOX: &str = "/v1/inbox";
 

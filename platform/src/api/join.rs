@@ -4,9 +4,11 @@ use midge::{JoinError, State};
 
 use super::Api;
 use super::arguments::{read_required, refuse};
-use crate::address::{DEFAULT_PORT, HOST_BYTES, OTHER_FAMILY, Target, can_send_to, parse_target};
+use crate::discovery::address::{
+    DEFAULT_PORT, HOST_BYTES, OTHER_FAMILY, Target, can_send_to, parse_target,
+};
+use crate::discovery::seeds::Source;
 use crate::http::{ContentType, Reply, Request, StatusCode, Values, show};
-use crate::seeds::Source;
 
 const MISSING: &str = "addr is missing: POST /v1/join?addr=HOST[:PORT]";
 

@@ -13,11 +13,11 @@ use super::messages::{TOO_MANY, TOO_MANY_CALLS, number_in, write_end};
 use super::table::{Row, printable, write_titles};
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer};
 use crate::http::{Values, fill, json, none};
-use crate::keys::orders::{
+use crate::services::keys::orders::{
     Change, EXCLUDED, End, Excluded, Objection, Objections, Question, Report, Wish, ask_all,
 };
-use crate::messages::{Outcome, Progress};
-use crate::text::{self, parse_id, parts};
+use crate::services::messages::{Outcome, Progress};
+use crate::sys::text::{self, parse_id, parts};
 
 /// A value of [`Cursor::kind`]: the answer continues when live members have answered.
 const WAITS: u8 = 0;

@@ -10,7 +10,7 @@ use crate::http::{
     Basis, ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer, Values, fill_form,
     none, show,
 };
-use crate::text::parse_number;
+use crate::sys::text::parse_number;
 
 /// The answer: as text before the `|`, and as JSON after it. [`Values`] explains the placeholders. `midge lead` relies
 /// on `self` and `trouble` being the last fields.

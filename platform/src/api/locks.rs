@@ -12,8 +12,8 @@ use super::messages::TOO_MANY;
 use crate::http::{
     ContentType, Cursor, Next, Reply, Request, StatusCode, Topic, Values, fill_form,
 };
-use crate::locks::{ConnectionId, REQUEST_BYTES, State, Wanted};
-use crate::text::{parse_number, parts};
+use crate::services::locks::{ConnectionId, REQUEST_BYTES, State, Wanted};
+use crate::sys::text::{parse_number, parts};
 
 /// A lock that a client holds, as text and as JSON. [`Values`] explains the placeholders.
 const HELD: &str = "\

@@ -11,7 +11,7 @@ use super::table::{Row, printable, write_titles};
 use crate::http::json::Object;
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer};
 use crate::http::{Values, fill, none, show};
-use crate::text::{cut, parts, same_word};
+use crate::sys::text::{cut, parts, same_word};
 
 /// The forms of the answer, in [`Cursor::kind`].
 const JSON: u8 = 0;

@@ -11,7 +11,7 @@ use super::arguments::{Refusal, content_type, read_seconds, refuse_with};
 use super::locks::{LEAVING, ReportReason};
 use super::members::{Filter, SPACE};
 use crate::http::{ContentType, Cursor, NO_PLACE, Next, Reply, Request, StatusCode, TextBuffer};
-use crate::messages::{Outcome, Progress};
+use crate::services::messages::{Outcome, Progress};
 
 /// How long a client waits for answers if it gives no timeout.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -51,12 +51,12 @@ mod voters;
 use events::Events;
 use midge::{Address, Instant, Node};
 
+use crate::discovery::seeds::Seeds;
 use crate::http::{App, Basis, Cursor, Next, Reply, Request};
-use crate::keys::orders::KeyOrders;
-use crate::locks::Locks;
-use crate::messages::Messages;
-use crate::seeds::Seeds;
-use crate::tags::Holds;
+use crate::services::keys::orders::KeyOrders;
+use crate::services::locks::Locks;
+use crate::services::messages::Messages;
+use crate::services::tags::Holds;
 
 pub use clock::TrueTime;
 pub(crate) use config::CONSTANTS;

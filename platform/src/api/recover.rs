@@ -5,8 +5,8 @@ use core::fmt;
 use midge::council::RecoverError;
 
 use super::Api;
-use crate::council_file::Trouble;
 use crate::http::{ContentType, Reply, Request, StatusCode, Values};
+use crate::state::council_file::Trouble;
 
 /// Why this node refuses a recovery.
 pub(super) enum Refusal {

@@ -9,9 +9,9 @@ use super::{Api, members};
 use crate::http::{
     ArgumentError, ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer, Topic, Values,
 };
-use crate::logger::find_level;
-use crate::tags::Refusal;
-use crate::text::cut;
+use crate::services::tags::Refusal;
+use crate::sys::logger::find_level;
+use crate::sys::text::cut;
 
 /// The answer to a request with `hold=1` never ends.
 const HOLDS: Next = Next::Wait(Cursor { kind: 0, mask: 0, at: 0 }, Instant::FAR_FUTURE);

@@ -11,7 +11,7 @@ use crate::http::json::Object;
 use crate::http::{
     ContentType, Cursor, Next, Reply, Request, Stats as Http, StatusCode, TextBuffer,
 };
-use crate::text::cut;
+use crate::sys::text::cut;
 
 /// Counters of the programs that `--on-event` runs.
 #[derive(Clone, Copy, Debug, Default)]

@@ -5,9 +5,9 @@ use midge::seal::Sealing;
 
 use super::members::{write_hex, write_id};
 use super::{Api, TrueTime};
-use crate::address::Target;
+use crate::discovery::address::Target;
+use crate::discovery::seeds::Seeds;
 use crate::http::{ContentType, Reply, Request, StatusCode, TextBuffer, Values, fill, show};
-use crate::seeds::Seeds;
 
 /// [`Values`] explains the placeholders. `!k` writes the object of the clock without its closing brace, so the brace
 /// after `!k` belongs to the clock.

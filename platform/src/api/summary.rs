@@ -9,8 +9,8 @@ use midge::node::VoterStatus;
 use midge::{Address, Instant, Leadership, Node, State, TimeWindow, Validity};
 
 use super::Api;
-use crate::council_file::{NewId, Trouble};
-use crate::text::printable;
+use crate::state::council_file::{NewId, Trouble};
+use crate::sys::text::printable;
 
 /// What the agent knows about this node's vote and about founding. The core does not know this.
 #[derive(Clone, Copy, Debug, Default)]

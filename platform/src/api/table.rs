@@ -1,7 +1,7 @@
 //! Tables for people. Each row is written before the later ones are known, so the columns begin at fixed places.
 
 use crate::http::TextBuffer;
-use crate::text;
+use crate::sys::text;
 
 #[derive(Debug)]
 pub(super) struct Row<'p, 'a> {

@@ -10,15 +10,15 @@ use serde_json::Value;
 
 use super::members::{json_row, table_row};
 use super::*;
-use crate::helper;
+use crate::discovery::seeds::Source;
 use crate::http::TextBuffer;
 use crate::http::reply::BODY_ROOM;
 use crate::http::tests::harness::{Answer, Timed, World, get};
-use crate::keys::orders::KeyOrders;
-use crate::locks::{Locks, OWN};
-use crate::messages::{self, Messages};
-use crate::poll::Token;
-use crate::seeds::Source;
+use crate::services::keys::orders::KeyOrders;
+use crate::services::locks::{Locks, OWN};
+use crate::services::messages::{self, Messages};
+use crate::sys::helper;
+use crate::sys::poll::Token;
 
 mod changes;
 mod clock;
@@ -48,7 +48,7 @@ const START: Instant = Instant::from_micros(1 << 51);
 
 const ABOUT: About = About { version: "1.2.3", started: START, bound: Address::v6([0; 16], 6434) };
 
-type Parts<'a> = (&'a mut crate::locks::Core, &'a mut messages::Core);
+type Parts<'a> = (&'a mut crate::services::locks::Core, &'a mut messages::Core);
 
 /// Real nodes in simulated time. The API is that of the first node.
 pub(crate) struct Cluster {

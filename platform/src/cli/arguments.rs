@@ -1,8 +1,8 @@
 //! Reads the arguments of a command: options with their values, and operands.
 
 use super::options::{Group, HELP, Opt, find};
-use crate::os::Strings;
-use crate::text::cut;
+use crate::sys::os::Strings;
+use crate::sys::text::cut;
 
 /// The arguments that are not options.
 pub(crate) struct Operands(pub(super) Reader);

@@ -16,13 +16,13 @@ use super::connection::{
 use super::options::{Options, Value};
 use super::response::{BUFFER_BYTES, BodySink, Broken, Response, Source, error_text};
 use super::{Failure, write};
-use crate::address::{DEFAULT_PORT, parse_target};
+use crate::discovery::address::{DEFAULT_PORT, parse_target};
 use crate::http::{PAGE_BYTES, TextBuffer};
-use crate::lines::{items, trim};
-use crate::logger::complain;
-use crate::os;
-use crate::socket::Socket;
-use crate::text::{Excerpt, cut, parts};
+use crate::sys::lines::{items, trim};
+use crate::sys::logger::complain;
+use crate::sys::os;
+use crate::sys::socket::Socket;
+use crate::sys::text::{Excerpt, cut, parts};
 
 const WATCH_INTERVAL_MS: u16 = 1_000;
 

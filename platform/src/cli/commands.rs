@@ -9,7 +9,7 @@ use super::{
     Failure, agent, client, clock, council, decode, inbox, key, lead, lock, messages,
     print_new_key, print_version,
 };
-use crate::text::cut;
+use crate::sys::text::cut;
 
 pub(super) struct Command {
     /// The name and the arguments, one line for each form of the command.

@@ -12,9 +12,9 @@ use super::Failure;
 use super::agent::OptionError;
 use super::options::{Options, Value};
 use super::response::Broken;
-use crate::job::Silence;
-use crate::os::{self, Reason};
-use crate::socket::{Socket, SocketPath, SocketPaths};
+use crate::programs::job::Silence;
+use crate::sys::os::{self, Reason};
+use crate::sys::socket::{Socket, SocketPath, SocketPaths};
 
 /// How long a command waits until the agent reads or sends more bytes.
 pub(super) const TIMEOUT_SECS: u16 = 10;
@@ -199,7 +199,7 @@ mod tests {
 
     use super::*;
     use crate::cli::commands::COMMANDS;
-    use crate::os::Strings;
+    use crate::sys::os::Strings;
 
     #[test]
     fn agent_that_does_not_read_a_request_counts_as_silent() {

@@ -5,8 +5,8 @@ use super::leadership::says_yes;
 use super::options::{Options, Value};
 use super::{Failure, client, write};
 use crate::http::PAGE_BYTES;
-use crate::lines::trim;
-use crate::text::{Excerpt, cut, parse_number};
+use crate::sys::lines::trim;
+use crate::sys::text::{Excerpt, cut, parse_number};
 
 /// `leader --check` prints nothing: the exit status is the answer.
 pub(super) fn leader(options: &Options) -> Result<(), Failure> {

@@ -1,8 +1,8 @@
 //! Options from the environment: `MIDGE_<OPTION>`.
 
 use super::options::{Group, has_variable};
-use crate::keys::KEY_VARIABLE;
-use crate::os::Strings;
+use crate::services::keys::KEY_VARIABLE;
+use crate::sys::os::Strings;
 
 /// Removes a pair of quotes around a value. Container runtimes do not remove the quotes in an environment file.
 pub(super) fn without_quotes(text: &str) -> &str {

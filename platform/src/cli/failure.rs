@@ -4,7 +4,7 @@ use core::fmt;
 
 use log::Level;
 
-use crate::logger;
+use crate::sys::logger;
 
 /// Why a command did not succeed. The numbers are exit statuses. A function prints the reason for an error to stderr
 /// before it returns the `Failure`. Commands that run a program, such as `midge lock`, end with status 125 instead of 1

@@ -7,7 +7,7 @@ use super::commands::{COMMANDS, Command};
 use super::options::{Group, Opt, Topic};
 use super::packed::{Packed, TEXT_BYTES, text};
 use crate::http::TextBuffer;
-use crate::text::parts;
+use crate::sys::text::parts;
 
 const COLUMNS: usize = 80;
 

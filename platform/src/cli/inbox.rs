@@ -13,17 +13,17 @@ use super::connection::{self, TIMEOUT_SECS, send_all};
 use super::leased_command::die_of_signal;
 use super::options::Options;
 use super::response::{BUFFER_BYTES, Broken, Response, error_text};
-use crate::child::{
+use crate::http::{PAGE_BYTES, TextBuffer};
+use crate::programs::child::{
     CommandLine, Limits, Program, Task, check_command, next_ended, reap, reap_inherited,
 };
-use crate::http::{PAGE_BYTES, TextBuffer};
-use crate::job::Signals;
-use crate::logger::complain;
-use crate::messages::ANSWER_TIMEOUT;
-use crate::os::{self, Reason, Strings};
-use crate::poll::{Events, Interest, Poll, Token};
-use crate::socket::{Socket, SocketPath};
-use crate::text::{parse_number, same_word};
+use crate::programs::job::Signals;
+use crate::services::messages::ANSWER_TIMEOUT;
+use crate::sys::logger::complain;
+use crate::sys::os::{self, Reason, Strings};
+use crate::sys::poll::{Events, Interest, Poll, Token};
+use crate::sys::socket::{Socket, SocketPath};
+use crate::sys::text::{parse_number, same_word};
 
 /// How long the program may run for one message.
 const TIME_LIMIT: Duration = Duration::from_secs(30);
@@ -271,7 +271,7 @@ impl Inbox {
     }
 
     /// Ends this process if it has received a signal such as SIGTERM. A running program ends, too: see
-    /// [`crate::child`].
+    /// [`crate::programs::child`].
     fn end_on_signal(&self) {
         while let Some(received) = self.signals.next() {
             if received.ends_programs() {

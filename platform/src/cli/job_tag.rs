@@ -10,8 +10,8 @@ use super::client::{REQUEST_BYTES, start_request};
 use super::pending_request::Requests;
 use super::response::error_text;
 use crate::http::PAGE_BYTES;
-use crate::logger::complain;
-use crate::socket::SocketPath;
+use crate::sys::logger::complain;
+use crate::sys::socket::SocketPath;
 
 /// How often the connection is checked, and opened again if the agent has closed it.
 const INTERVAL: Duration = Duration::from_millis(500);

@@ -6,7 +6,7 @@ use super::client::{
 };
 use super::options::Options;
 use super::{Failure, write};
-use crate::text::parse_id;
+use crate::sys::text::parse_id;
 
 /// How long the command waits for the agent. The agent asks all members up to six times before it answers. Each time,
 /// it waits up to 46 s for their answers in the largest cluster.

@@ -14,9 +14,9 @@ use super::job_tag::JobTag;
 use super::pending_request::{ANSWER_TIMEOUT, Requests};
 use super::response::{error_text, find_after, number_after, text_at};
 use crate::http::PAGE_BYTES;
-use crate::job::{Answer, Certificate, Lease, Moment, Silence};
-use crate::os;
-use crate::socket::SocketPath;
+use crate::programs::job::{Answer, Certificate, Lease, Moment, Silence};
+use crate::sys::os;
+use crate::sys::socket::SocketPath;
 
 /// How often the agent is asked while this node does not lead.
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -354,7 +354,7 @@ impl Lease for Leadership {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::socket::SocketPaths;
+    use crate::sys::socket::SocketPaths;
 
     const TAGS: &str = r#""tags":{"token":"9","self":"true","trouble":"none","disruptions":"9"},"term":7,"token":7,"#;
 

@@ -13,16 +13,16 @@ use nix::sys::signal::SigSet;
 use super::options::{Options, Value};
 use super::response::Broken;
 use super::{Failure, client, connection};
-use crate::agent::Memory;
-use crate::child::reap_inherited;
-use crate::job::{
+use crate::programs::child::reap_inherited;
+use crate::programs::job::{
     Answer, Certificate, Command, InputPosition, Lease, Loss, Outcome, Silence, Wish, Wrapper,
     default_start_delay, throttled_periods, wait,
 };
-use crate::logger::{self, complain};
-use crate::os::{self, Reason};
-use crate::socket::{PATH_BYTES, SocketPath};
-use crate::text::parse_decimal;
+use crate::runtime::Memory;
+use crate::sys::logger::{self, complain};
+use crate::sys::os::{self, Reason};
+use crate::sys::socket::{PATH_BYTES, SocketPath};
+use crate::sys::text::parse_decimal;
 
 /// The exit status when the time of `--wait` is over, as with timeout(1).
 const WAIT_TIMED_OUT: i32 = 124;

@@ -8,7 +8,7 @@ use super::leased_command::{LeasedCommand, Purpose};
 use super::lock_lease::Lock;
 use super::options::Options;
 use crate::api::WRONG_NAME;
-use crate::text::parse_number;
+use crate::sys::text::parse_number;
 
 pub(super) fn lock(options: &Options) -> Result<(), Failure> {
     let name = options.operands().next().unwrap_or_default();

@@ -9,10 +9,10 @@ use super::leadership::{read_trouble, set_trouble};
 use super::pending_request::{ANSWER_TIMEOUT, Received, Requests};
 use super::response::{error_text, number_after};
 use crate::http::{PAGE_BYTES, TextBuffer};
-use crate::job::{Answer, Certificate, Lease, Silence};
-use crate::locks::LEADER_TIMEOUT;
-use crate::os;
-use crate::socket::SocketPath;
+use crate::programs::job::{Answer, Certificate, Lease, Silence};
+use crate::services::locks::LEADER_TIMEOUT;
+use crate::sys::os;
+use crate::sys::socket::SocketPath;
 
 /// If `midge lock` does not renew the lock for this long, the agent releases it. The lease that the agent gets from the
 /// leader is equally long.
@@ -244,7 +244,7 @@ mod tests {
     use std::os::unix::net::UnixListener;
 
     use super::*;
-    use crate::socket::SocketPaths;
+    use crate::sys::socket::SocketPaths;
 
     fn handle_answer(lock: &mut Lock, status: u64, body: &str) -> Option<Answer> {
         let (mut body, now) = (body.as_bytes().to_vec(), os::now());

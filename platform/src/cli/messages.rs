@@ -12,7 +12,7 @@ use super::leased_command::parse_duration;
 use super::options::Options;
 use super::{Failure, write};
 use crate::http::TextBuffer;
-use crate::os::{self, Reason};
+use crate::sys::os::{self, Reason};
 
 /// How long the agent waits for answers by default.
 const TIMEOUT: Duration = Duration::from_secs(10);

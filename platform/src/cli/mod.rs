@@ -34,10 +34,10 @@ use std::ffi::c_int;
 use log::Level;
 use nix::errno::Errno;
 
-use crate::keys;
-use crate::logger::{self, complain};
-use crate::os::{self, Reason, Strings};
-use crate::text::Excerpt;
+use crate::services::keys;
+use crate::sys::logger::{self, complain};
+use crate::sys::os::{self, Reason, Strings};
+use crate::sys::text::Excerpt;
 pub(crate) use agent::{OPTIONS, OptionError, complete_settings as check_agent};
 pub(crate) use arguments::ON;
 use commands::{COMMANDS, Command};

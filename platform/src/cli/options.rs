@@ -15,11 +15,11 @@ use super::agent::OptionError;
 use super::arguments::{ON, Operands, Reader};
 use super::environment::{PREFIX, Variables, is_variable, variable_byte, without_quotes};
 use super::packed::{Packed, text};
-use crate::agent::Settings;
-use crate::lines::{items, trim};
-use crate::os::Strings;
-use crate::seeds::Seeds;
-use crate::text::{Excerpt, cut, same_word};
+use crate::discovery::seeds::Seeds;
+use crate::runtime::Settings;
+use crate::sys::lines::{items, trim};
+use crate::sys::os::Strings;
+use crate::sys::text::{Excerpt, cut, same_word};
 
 /// The description of one option. The help, the man page and the shell completions are also made from it.
 #[derive(Clone, Copy, Debug)]

@@ -8,11 +8,11 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::response::{BUFFER_BYTES, Broken, Response};
 use super::{client, connection};
+use crate::clock::monotonic::now_and_slept;
 use crate::http::{PAGE_BYTES, TextBuffer};
-use crate::job::{Answer, Moment, Silence};
-use crate::monotonic::now_and_slept;
-use crate::os;
-use crate::socket::{Socket, SocketPath};
+use crate::programs::job::{Answer, Moment, Silence};
+use crate::sys::os;
+use crate::sys::socket::{Socket, SocketPath};
 
 /// The greatest length of an answer with its head, in bytes.
 const ANSWER_BYTES: usize = PAGE_BYTES + 512;

@@ -5,7 +5,7 @@
 use nix::errno::Errno;
 
 use super::Failure;
-use crate::text::{cut, parse_hex, parse_number, parts, same_word, trim};
+use crate::sys::text::{cut, parse_hex, parse_number, parts, same_word, trim};
 
 /// The size of the read buffer. A response with a longer line in its head is an error.
 pub(super) const BUFFER_BYTES: usize = 4096;

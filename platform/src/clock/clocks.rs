@@ -3,7 +3,7 @@
 use midge::clockbound::{Layout, Reading};
 use nix::libc;
 
-use crate::monotonic::clock_ns;
+use crate::clock::monotonic::clock_ns;
 
 /// Reads the clocks that this layout needs. `None` if the layout needs a counter that the processor lacks.
 #[inline]

@@ -47,7 +47,7 @@ pub(crate) struct Signs {
     /// `None` if the clock could not be read.
     pub(crate) status: Option<ClockStatus>,
     /// How long the machine has slept. Only the growth of this number has a meaning: see
-    /// [`now_and_slept`](crate::monotonic::now_and_slept).
+    /// [`now_and_slept`](crate::clock::monotonic::now_and_slept).
     pub(crate) slept_ns: i64,
 }
 

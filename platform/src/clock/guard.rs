@@ -14,7 +14,7 @@ use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::getpid;
 
-use crate::os::{Handler, handle_signal, reset_signal, signal_action};
+use crate::sys::os::{Handler, handle_signal, reset_signal, signal_action};
 
 /// How many bytes of each page are read. mmap(2) rounds this length up to a whole page.
 pub(super) const GUARDED_BYTES: usize = midge::clockbound::VM_CLOCK_BYTES_MAX;

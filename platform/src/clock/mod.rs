@@ -7,7 +7,9 @@ mod clocks;
 pub(crate) mod disruptions;
 mod guard;
 mod marker;
+pub mod monotonic;
 mod page;
+pub(crate) mod steps;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -16,7 +18,7 @@ use core::fmt;
 use midge::clockbound::{Bounded, ClockError, Segment, SegmentError};
 use nix::errno::Errno;
 
-use crate::os::Reason;
+use crate::sys::os::Reason;
 use disruptions::Markers;
 use marker::Marker;
 use page::{Kind, Page};

@@ -14,8 +14,8 @@ use nix::libc;
 
 use super::Cause;
 use super::guard::{GUARDED_BYTES, Guard};
-use crate::files::{open_file, read_metadata};
-use crate::poll::errno;
+use crate::sys::files::{open_file, read_metadata};
+use crate::sys::poll::errno;
 
 /// How many times the reader tries to copy a page before it yields the processor. This is usually enough, because a
 /// write takes less than a microsecond.

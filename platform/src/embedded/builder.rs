@@ -11,11 +11,11 @@ use super::claim_store::{ClaimCall, ClaimResult, Function};
 use super::error::StartError;
 use super::member::tag_text;
 use super::starting::Starting;
-use crate::agent::{Bootstrap, Serve, Settings, serve_clients};
 use crate::cli::{ON, OPTIONS, Value, check_agent, check_api, check_cluster};
-use crate::keys::{KeyWords, file};
-use crate::os::Strings;
-use crate::seeds::Seeds;
+use crate::discovery::seeds::Seeds;
+use crate::runtime::{Bootstrap, Serve, Settings, serve_clients};
+use crate::services::keys::{KeyWords, file};
+use crate::sys::os::Strings;
 
 /// The options of an [`Agent`]. Each method sets the option of `midge agent` with the same name, and `midge help agent`
 /// explains the options. An agent inside a program differs from `midge agent` in these points:
@@ -33,7 +33,7 @@ pub struct Builder(Given);
 #[derive(Clone, Debug, Default)]
 pub(super) struct Given {
     options: Vec<(&'static str, String)>,
-    /// See [`ApiSettings::serve`](crate::agent::ApiSettings::serve).
+    /// See [`ApiSettings::serve`](crate::runtime::ApiSettings::serve).
     serve: Option<Serve>,
     key: Option<KeyText>,
     pub(super) claim_store: Option<Function>,

@@ -5,10 +5,10 @@ use std::error::Error;
 
 use midge::ConfigError;
 
-use crate::agent;
 use crate::cli::OptionError;
-use crate::redact::without_keys;
-use crate::tags::{NeverLeads, Refusal};
+use crate::runtime;
+use crate::services::tags::{NeverLeads, Refusal};
+use crate::sys::redact::without_keys;
 
 /// Why the agent has not started. Nothing of it remains in the process, so the program can start another agent.
 ///
@@ -55,17 +55,17 @@ impl From<OptionError> for StartError {
     }
 }
 
-impl From<agent::StartError> for StartError {
-    fn from(error: agent::StartError) -> Self {
+impl From<runtime::StartError> for StartError {
+    fn from(error: runtime::StartError) -> Self {
         let text = without_keys(&error);
         match error {
-            agent::StartError::System(..) => Self::System(text),
-            agent::StartError::Bind(error) if error.is_in_use() => Self::PortInUse(text),
-            agent::StartError::Bind(_) | agent::StartError::Address(_) => Self::Network(text),
-            agent::StartError::StateDir(_, agent::Unusable::InUse) => Self::StateDirInUse(text),
-            agent::StartError::StateDir(..) => Self::StateDir(text),
-            agent::StartError::Api(..) => Self::Api(text),
-            agent::StartError::Keys(..) | agent::StartError::Config(_) => Self::Option(text),
+            runtime::StartError::System(..) => Self::System(text),
+            runtime::StartError::Bind(error) if error.is_in_use() => Self::PortInUse(text),
+            runtime::StartError::Bind(_) | runtime::StartError::Address(_) => Self::Network(text),
+            runtime::StartError::StateDir(_, runtime::Unusable::InUse) => Self::StateDirInUse(text),
+            runtime::StartError::StateDir(..) => Self::StateDir(text),
+            runtime::StartError::Api(..) => Self::Api(text),
+            runtime::StartError::Keys(..) | runtime::StartError::Config(_) => Self::Option(text),
         }
     }
 }

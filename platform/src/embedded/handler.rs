@@ -17,8 +17,8 @@ use midge::limits::MESSAGE_BYTES;
 use midge::message::Kind;
 
 use super::shared::{ANSWER_TIMEOUT, Shared, State};
-use crate::logger::say;
-use crate::messages::Reaction;
+use crate::services::messages::Reaction;
+use crate::sys::logger::say;
 
 /// A handler has at most this many threads. If it hangs in all of them, it gets no more messages.
 const THREADS: usize = 64;

@@ -16,8 +16,8 @@ use super::error::JobError;
 use super::lease::{Lease, leader_token};
 use super::shared::{Shared, State};
 use super::waiting::Waiting;
-use crate::logger::say;
-use crate::os;
+use crate::sys::logger::say;
+use crate::sys::os;
 
 const PANIC_PAUSE: Duration = Duration::from_secs(1);
 

@@ -8,10 +8,10 @@ use super::error::MessageError;
 use super::handler::{Message, Reacted};
 use super::request::{Call, MemberAnswer, Stage, Wanted};
 use super::shared::State;
-use crate::agent::CAPACITY;
 use crate::api::{Api, explain_failure};
 use crate::http::StatusCode;
-use crate::messages::{AnswerError, Kinds, Outcome, Progress, Received};
+use crate::runtime::CAPACITY;
+use crate::services::messages::{AnswerError, Kinds, Outcome, Progress, Received};
 
 const KINDS: [(Kind, Kinds); 2] = [(Kind::Send, Kinds::SEND), (Kind::Broadcast, Kinds::BROADCAST)];
 

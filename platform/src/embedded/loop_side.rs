@@ -14,15 +14,15 @@ use super::loop_messages::{Listening, follow_calls, send_reactions};
 use super::member::{Event, Member};
 use super::shared::{Certainty, Ending, LockState, Shared, State};
 use super::thread::start_helper;
-use crate::agent::{CAPACITY, ClaimAnswers, Embedder};
 use crate::api::events::{EventRecord, Events, Kind};
 use crate::api::{Api, Progress};
-use crate::helper;
+use crate::clock::monotonic::now_and_slept;
 use crate::http::StatusCode;
-use crate::locks::{ConnectionId, Wanted};
-use crate::logger::say;
-use crate::monotonic::now_and_slept;
-use crate::tags::Refusal;
+use crate::runtime::{CAPACITY, ClaimAnswers, Embedder};
+use crate::services::locks::{ConnectionId, Wanted};
+use crate::services::tags::Refusal;
+use crate::sys::helper;
+use crate::sys::logger::say;
 
 /// How often the loop checks a lock that the program holds. The lease of a lock lasts 5 s.
 const LOCK_INTERVAL: Duration = Duration::from_secs(1);

@@ -16,9 +16,9 @@ use super::handler::{Answerer, Reacted};
 use super::member::{Event, Member};
 use super::numbered::Numbered;
 use super::request::Call;
-use crate::locks::ConnectionId;
-use crate::monotonic::now_and_slept;
-use crate::tags::Holds;
+use crate::clock::monotonic::now_and_slept;
+use crate::services::locks::ConnectionId;
+use crate::services::tags::Holds;
 
 /// How many events are kept for readers. A reader that is further behind gets `Event::Lagged`.
 pub(super) const KEPT_EVENTS: usize = 1_024;

@@ -23,10 +23,10 @@ use super::request::{BroadcastRequest, SendRequest};
 use super::shared::{Certainty, Ending, Holding, KEPT_EVENTS, Shared};
 use super::shutdown::Shutdown;
 use super::thread::{Pages, leave_signals_to_the_program};
-use crate::agent::Memory;
 use crate::api::tests::Cluster;
 use crate::cli::OPTIONS;
-use crate::monotonic::now_and_slept;
+use crate::clock::monotonic::now_and_slept;
+use crate::runtime::Memory;
 
 /// A new agent needs a `Memory::empty()`. Instead of writing this value, it takes new pages, whose bytes are all zero.
 /// So all bytes of that value must be zero, too.

@@ -14,11 +14,11 @@ use super::builder::Given;
 use super::error::{Halted, StartError};
 use super::loop_side::LoopSide;
 use super::shared::Shared;
-use crate::agent::{self, Memory};
-use crate::helper::Work;
-use crate::os::Reason;
-use crate::poll::errno;
-use crate::socket::Socket;
+use crate::runtime::{self, Memory};
+use crate::sys::helper::Work;
+use crate::sys::os::Reason;
+use crate::sys::poll::errno;
+use crate::sys::socket::Socket;
 
 /// The stack of a thread that reads or writes a small file.
 const HELPER_STACK_BYTES: usize = 256 * 1024;
@@ -72,7 +72,7 @@ fn run(given: &Given, mut pages: Pages, shared: &Arc<Shared>) -> Result<(), Star
     let settings = given.apply(&mut memory.seeds)?;
     let leaves_on_sigterm = settings.leaves_on_sigterm.unwrap_or(settings.state_dir.is_none());
     let side = LoopSide::new(Arc::clone(shared), leaves_on_sigterm, given.claim_store.clone());
-    let mut driver = agent::prepare(&settings, memory, Some(side))?;
+    let mut driver = runtime::prepare(&settings, memory, Some(side))?;
     driver.run().map_err(|halt| StartError::System(halt.to_string()))?;
     shared.lock().has_left = driver.has_left();
     Ok(())

@@ -18,10 +18,10 @@ use nix::sys::stat::{Mode, fchmod};
 use nix::unistd::{Gid, chown, unlink};
 
 use super::listener::Listener;
-use crate::files::{FileId, read_metadata};
-use crate::os::Reason;
-use crate::poll::errno;
-use crate::socket::{CPath, PATH_BYTES, Socket};
+use crate::sys::files::{FileId, read_metadata};
+use crate::sys::os::Reason;
+use crate::sys::poll::errno;
+use crate::sys::socket::{CPath, PATH_BYTES, Socket};
 
 /// A listening Unix socket. Dropping it removes its file, unless another socket has replaced this file.
 #[derive(Debug)]

@@ -19,8 +19,8 @@ use super::slots::Slot;
 use super::stats::Stats;
 use super::transport::{Step, Transport};
 use super::{CLOSING_TIME, FIRST_BYTE_TIME, NO_PLACE, PAGE_BYTES, REQUEST_TIME};
-use crate::poll::{Event, Poll, Token};
-use crate::socket::Socket;
+use crate::sys::poll::{Event, Poll, Token};
+use crate::sys::socket::Socket;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {

@@ -4,7 +4,7 @@ use std::os::fd::AsFd;
 
 use nix::errno::Errno;
 
-use crate::socket::Socket;
+use crate::sys::socket::Socket;
 
 /// A listener whose [`accept`](Self::accept) never blocks. Its descriptor is readable while a connection waits.
 pub trait Listener: AsFd {

@@ -5,7 +5,7 @@ use core::fmt;
 
 use super::reply::StatusCode;
 use super::{HEAD_BYTES, HEADERS};
-use crate::text::{cut, parse_number, parts, same_word, trim};
+use crate::sys::text::{cut, parse_number, parts, same_word, trim};
 
 /// The method of a request. `HEAD` counts as `GET`; only [`Request::head_only`] tells them apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

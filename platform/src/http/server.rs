@@ -14,7 +14,7 @@ use super::slots::{Slot, Slots};
 use super::stats::Stats;
 use super::transport::Step;
 use super::{GUESTS, GUESTS_WAITING, LISTENERS, SERVED, SLOTS, WAITING};
-use crate::poll::{Event, Interest, Poll, Token};
+use crate::sys::poll::{Event, Interest, Poll, Token};
 
 /// A server for one or more listeners. Connections to the first listener are local, and all others are
 /// [guests](GUESTS).

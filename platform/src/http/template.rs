@@ -4,7 +4,7 @@ use core::fmt::{self, Write as _};
 
 use super::json;
 use super::text_buffer::TextBuffer;
-use crate::text::{cut, printable};
+use crate::sys::text::{cut, printable};
 
 /// The values for the placeholders in a template. A placeholder is a sign and a letter: `#a` is the first number, `#b`
 /// the second one.

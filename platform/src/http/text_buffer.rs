@@ -62,7 +62,7 @@ impl<'a> TextBuffer<'a> {
 
     /// Replaces each word that may contain a key.
     pub(super) fn hide_keys(&mut self) {
-        self.len = crate::redact::hide_keys(&mut self.bytes[..self.len]);
+        self.len = crate::sys::redact::hide_keys(&mut self.bytes[..self.len]);
     }
 
     /// Appends a number in decimal.

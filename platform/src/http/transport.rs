@@ -2,8 +2,8 @@
 
 use nix::errno::Errno;
 
-use crate::poll::{Event, Interest, Poll, Token};
-use crate::socket::Socket;
+use crate::sys::poll::{Event, Interest, Poll, Token};
+use crate::sys::socket::Socket;
 
 /// What a connection does next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use midge_agent::monotonic;
+use midge_agent::clock::monotonic;
 use nix::sys::signal::Signal;
 
 use crate::claims::{Claim, claims, conflict};

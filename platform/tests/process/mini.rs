@@ -13,7 +13,7 @@ use std::time::Duration;
 use midge::limits::MTU_BYTES;
 use midge::wire::{Builder, Header, Rumour, header, kind};
 use midge::{Address, Config, Incarnation, Node, State};
-use midge_agent::monotonic;
+use midge_agent::clock::monotonic;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 

@@ -3,7 +3,7 @@
 //!
 //! When the lease of an agent changes, the agent writes `claim=TOKEN at_us=NOW until_us=END` before it tells anybody
 //! else. Without a lease, the token is 0. Both times are on the clock that all agents of a machine share
-//! (`platform/src/monotonic.rs`).
+//! (`platform/src/clock/monotonic.rs`).
 
 use std::collections::BTreeSet;
 use std::fmt;

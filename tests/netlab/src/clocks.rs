@@ -8,7 +8,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use midge::clockbound::{Fraction, Layout};
-use midge_agent::monotonic;
+use midge_agent::clock::monotonic;
 use nix::time::{ClockId, clock_gettime};
 
 use crate::writer::{Now, Writer, fresh};

@@ -21,7 +21,7 @@ use clock_bound::Client;
 use clock_bound_shm::ShmReader;
 use midge::clockbound::{ClockStatus, Layout};
 use midge_agent::clock::Clock;
-use midge_agent::monotonic;
+use midge_agent::clock::monotonic;
 
 #[allow(dead_code, unreachable_pub, reason = "other tests use other parts of this file")]
 #[path = "../../../platform/tests/clockbound/writer.rs"]

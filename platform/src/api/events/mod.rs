@@ -16,11 +16,11 @@ use midge::wire::LongDetails;
 use midge::{Event, Node};
 
 use super::TrueTime;
-use crate::council_file::Trouble;
 use crate::http::TextBuffer;
-use crate::locks::LockReport;
-use crate::os;
-use crate::text::{cut, parse_hex, parse_number};
+use crate::services::locks::LockReport;
+use crate::state::council_file::Trouble;
+use crate::sys::os;
+use crate::sys::text::{cut, parse_hex, parse_number};
 
 pub use record::{EventRecord, Kind, Snapshot, Value};
 

@@ -12,11 +12,11 @@ use midge::{Address, Incarnation, Member, Node, State};
 
 use crate::api::{TrueTime, members};
 use crate::clock::Trouble;
-use crate::council_file::Trouble as DiskTrouble;
 use crate::http::json::Object;
 use crate::http::{TextBuffer, Values, fill, none};
-use crate::locks::{LockChange, LockReport};
-use crate::text::{Quoted, cut};
+use crate::services::locks::{LockChange, LockReport};
+use crate::state::council_file::Trouble as DiskTrouble;
+use crate::sys::text::{Quoted, cut};
 
 /// The length of the longest event as JSON, in bytes. JSON escapes can double the length of names and tags. Only
 /// control characters have longer escapes, and names and tags contain no such characters.

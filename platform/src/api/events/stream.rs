@@ -7,7 +7,7 @@ use crate::api::Api;
 use crate::api::arguments::{accepts, accepts_json, refuse_query, refuse_with};
 use crate::api::messages::TOO_MANY;
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer, Topic};
-use crate::logger::write_time;
+use crate::sys::logger::write_time;
 
 /// How often a stream without events sends an empty message.
 const KEEP_ALIVE: Duration = Duration::from_secs(KEEP_ALIVE_SECS as u64);

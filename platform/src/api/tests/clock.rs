@@ -16,7 +16,7 @@ use super::cluster::founded;
 use super::*;
 use crate::clock::tests::writer::{self, Folder, Now, Writer, fresh};
 use crate::clock::{Cause, Trouble};
-use crate::os;
+use crate::sys::os;
 
 /// When the agent starts, the machine's clock is a year behind. The clock is corrected before the node founds a
 /// council. So the first fencing token must come from the corrected time.

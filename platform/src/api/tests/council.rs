@@ -120,7 +120,7 @@ fn member_of_another_council_is_named_until_it_has_joined_this_one() {
 #[test]
 fn status_says_that_the_disk_prevents_voting() {
     let mut world = founded(1, 0);
-    world.app.voting.disk = Some(crate::council_file::Trouble::Stalled);
+    world.app.voting.disk = Some(crate::state::council_file::Trouble::Stalled);
     let end = "; this node has no vote: the disk does not answer\n";
     assert!(world.text("/v1/status").contains(end));
 }
@@ -128,7 +128,7 @@ fn status_says_that_the_disk_prevents_voting() {
 #[test]
 fn status_does_not_say_that_a_slow_disk_prevents_voting() {
     let mut world = founded(1, 0);
-    world.app.voting.disk = Some(crate::council_file::Trouble::Slow);
+    world.app.voting.disk = Some(crate::state::council_file::Trouble::Slow);
     let status = world.text("/v1/status");
     assert!(status.contains("; the disk is slow: ") && !status.contains("has no vote"), "{status}");
 }
@@ -139,7 +139,7 @@ fn status_advises_no_recovery_while_disks_prevent_an_election() {
     world.run_ms_without_network(3_000);
     world.app.hanging_disks = vec![0, 1];
     world.run_ms(20_000);
-    world.app.voting.disk = Some(crate::council_file::Trouble::Stalled);
+    world.app.voting.disk = Some(crate::state::council_file::Trouble::Stalled);
     let status = world.text("/v1/status");
     let text = "see midge status on each voter";
     assert!(status.contains(text) && !status.contains("recover"), "{status}");
@@ -150,12 +150,12 @@ fn node_that_cannot_store_its_vote_refuses_a_recovery() {
     let mut world = founded(3, 0);
     world.keep_first(1);
     world.run_ms(60_000);
-    world.app.voting.disk = Some(crate::council_file::Trouble::Stalled);
+    world.app.voting.disk = Some(crate::state::council_file::Trouble::Stalled);
     let why = "this node cannot store its vote: the disk does not answer";
     assert!(world.text("/v1/recover").contains(why));
     let (status, answer) = world.request_json("POST /v1/recover?force=1");
     assert!(status == 409 && answer.to_string().contains(why), "{answer}");
-    world.app.voting.disk = Some(crate::council_file::Trouble::Slow);
+    world.app.voting.disk = Some(crate::state::council_file::Trouble::Slow);
     assert_eq!(world.request_json("POST /v1/recover?force=1").0, 202);
 }
 

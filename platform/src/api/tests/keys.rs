@@ -5,7 +5,7 @@ use midge::message::{Failure, Kind};
 use super::cluster::{id, world};
 use super::*;
 use crate::api::keys::Advice;
-use crate::keys::orders::{Objection, Objections};
+use crate::services::keys::orders::{Objection, Objections};
 
 /// Node 2 answers at once. Then it fails, while the agent still waits for node 1.
 #[test]

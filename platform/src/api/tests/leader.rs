@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::cluster::founded;
 use super::*;
-use crate::os;
+use crate::sys::os;
 
 #[test]
 fn leader_with_a_valid_lease_says_that_it_leads() {

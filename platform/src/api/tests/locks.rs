@@ -3,7 +3,7 @@
 use super::cluster::{founded, founded_by, id, started};
 use super::*;
 use crate::http::tests::harness::Client;
-use crate::locks::LockChange;
+use crate::services::locks::LockChange;
 
 impl World<Cluster> {
     /// Sends a request. The answer may come later.

@@ -6,7 +6,7 @@ use midge::message::Failure;
 use super::cluster::founded;
 use super::*;
 use crate::http::tests::harness::Client;
-use crate::messages::{CALLS, Kinds, Outcome, Progress, ROOM, Reaction};
+use crate::services::messages::{CALLS, Kinds, Outcome, Progress, ROOM, Reaction};
 
 impl World<Cluster> {
     /// Sends a request, and does not wait for the answer.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use midge::wire::{Builder, Details, Header, Rumour, header, kind};
 
 use super::*;
-use crate::os::Slot;
+use crate::sys::os::Slot;
 
 const FULL: usize = 8_192;
 const EPOCH: u64 = 1_700_000_000_000;

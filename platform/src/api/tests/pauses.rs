@@ -4,7 +4,7 @@ use midge::council::Constants;
 
 use super::cluster::{founded, started, world};
 use super::*;
-use crate::os;
+use crate::sys::os;
 
 /// A pause that is longer than a lease, and one that is shorter.
 const LONG: Duration = Duration::from_secs(3);

@@ -101,7 +101,9 @@ fn longest_status_fits_into_one_page() {
     let mut names = Box::new(Seeds::EMPTY);
     for at in 0..midge::limits::SEEDS {
         let host = format!("{at:02}{}", "h".repeat(251));
-        names.add(Source::Options, crate::address::Target::Name(&host, u16::MAX)).unwrap();
+        names
+            .add(Source::Options, crate::discovery::address::Target::Name(&host, u16::MAX))
+            .unwrap();
     }
     let mut space = [0; BODY_ROOM];
     let mut page = TextBuffer::new(&mut space);

@@ -5,10 +5,10 @@ use core::fmt;
 use midge::{ConfigError, JoinError};
 use nix::sys::utsname::uname;
 
-use crate::address::{AddressError, OTHER_FAMILY, Target};
-use crate::child::CommandError;
 use crate::cli::Failure;
 use crate::cli::options::Value;
+use crate::discovery::address::{AddressError, OTHER_FAMILY, Target};
+use crate::programs::child::CommandError;
 
 /// Why the options cannot be used.
 #[derive(Clone, Copy, Debug)]

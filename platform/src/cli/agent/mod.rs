@@ -10,12 +10,12 @@ use nix::sys::utsname::uname;
 
 use super::options::Options;
 use super::{Failure, connection};
-use crate::address::exclude_each_other;
-use crate::agent::{self, Bootstrap, CouncilSettings, Memory, Nobody, Settings};
-use crate::keys::{KEY_VARIABLE, KeyWords};
-use crate::logger;
-use crate::seeds::{Seeds, Source};
-use crate::text::cut;
+use crate::discovery::address::exclude_each_other;
+use crate::discovery::seeds::{Seeds, Source};
+use crate::runtime::{self, Bootstrap, CouncilSettings, Memory, Nobody, Settings};
+use crate::services::keys::{KEY_VARIABLE, KeyWords};
+use crate::sys::logger;
+use crate::sys::text::cut;
 pub(crate) use error::OptionError;
 pub(crate) use options::OPTIONS;
 
@@ -27,7 +27,7 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
     let settings = read_settings(options, &mut memory.seeds)?;
     logger::init(settings.log);
     // The driver runs inside `prepared`. Moving it to a variable of its own would use more pages of the stack.
-    let mut prepared = agent::prepare(&settings, memory, None::<Nobody>);
+    let mut prepared = runtime::prepare(&settings, memory, None::<Nobody>);
     let driver = prepared.as_mut().map_err(|error| Failure::failed(format_args!("{error}")))?;
     driver.run().map_err(|halt| Failure::failed(format_args!("{halt}")))
 }
@@ -38,7 +38,7 @@ fn read_settings(options: &Options, seeds: &mut Seeds) -> Result<Settings, Failu
     let cluster = connection::cluster(options)?;
     let api = connection::api_paths(options, options.last("api"), cluster)?;
     let mut settings = Settings::new(cluster, Some(api), options.environment);
-    settings.api.serve = Some(agent::serve_clients);
+    settings.api.serve = Some(runtime::serve_clients);
     options.apply(&mut settings, seeds)?;
     complete_settings(&mut settings, seeds).map_err(OptionError::print)?;
     // There is no option `--key`, so this is the value of the variable.
@@ -137,7 +137,7 @@ mod tests {
     use midge::wire::LongDetails;
 
     use super::*;
-    use crate::os::Strings;
+    use crate::sys::os::Strings;
 
     /// A member whose table is short of room drops the last tags. So `voter=never` has to come first, even if the user
     /// gives a long tag before it.

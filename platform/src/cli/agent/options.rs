@@ -10,15 +10,15 @@ use super::values::{
     number, path, set_address, set_advertised, set_bootstrap, set_claim_lease, set_lease, set_name,
     store,
 };
-use crate::address::{DEFAULT_PORT, HTTP_PORT};
-use crate::agent::{Bootstrap, Job};
 use crate::cli::options::{Group, Opt, Topic, Value};
 use crate::cli::packed::text;
-use crate::group::find_group;
-use crate::keys::{NO_SEAL_CHOICE, SEAL_CHOICES};
-use crate::logger;
-use crate::seeds::Source;
-use crate::text::parse_digits;
+use crate::discovery::address::{DEFAULT_PORT, HTTP_PORT};
+use crate::discovery::seeds::Source;
+use crate::runtime::{Bootstrap, Job};
+use crate::services::keys::{NO_SEAL_CHOICE, SEAL_CHOICES};
+use crate::sys::group::find_group;
+use crate::sys::logger;
+use crate::sys::text::parse_digits;
 
 pub(crate) const OPTIONS: &[Group] = &[
     Group { options: MAIN, topic: None },

@@ -9,18 +9,20 @@ use midge::council::Constants;
 use midge::limits::{NAME_BYTES, TAGS_BYTES};
 
 use super::OptionError;
-use crate::address::{
-    AddressError, DEFAULT_PORT, OTHER_FAMILY, Target, can_send_to, is_wildcard, parse_address,
-    parse_target,
-};
-use crate::agent::{Bootstrap, CouncilSettings, Job, Network, NetworkSettings, Networks, Settings};
-use crate::child::CommandLine;
 use crate::cli::clock;
 use crate::cli::options::Value;
 use crate::clock::SEGMENT_PATHS;
-use crate::dns::config::{SERVERS, parse_server};
-use crate::seeds::{Seeds, Source};
-use crate::text::parse_number;
+use crate::discovery::address::{
+    AddressError, DEFAULT_PORT, OTHER_FAMILY, Target, can_send_to, is_wildcard, parse_address,
+    parse_target,
+};
+use crate::discovery::dns::config::{SERVERS, parse_server};
+use crate::discovery::seeds::{Seeds, Source};
+use crate::programs::child::CommandLine;
+use crate::runtime::{
+    Bootstrap, CouncilSettings, Job, Network, NetworkSettings, Networks, Settings,
+};
+use crate::sys::text::parse_number;
 
 pub(super) fn store<T>(place: &mut T, value: Result<T, OptionError>) -> Result<(), OptionError> {
     *place = value?;

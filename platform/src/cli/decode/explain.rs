@@ -11,7 +11,7 @@ use midge::{Address, Incarnation};
 
 use super::council;
 use super::output::Output;
-use crate::text::parts;
+use crate::sys::text::parts;
 
 /// The names of the sections of membership, in the order of their types. The first type is 1.
 const SECTIONS: &str = "ping ack ping-req nack rumours details hello challenge page-request \

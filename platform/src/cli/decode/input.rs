@@ -9,7 +9,7 @@ use nix::sys::stat::Mode;
 use nix::unistd::read;
 
 use crate::cli::Failure;
-use crate::os::{self, Reason};
+use crate::sys::os::{self, Reason};
 
 /// Room for the longest UDP datagram and the headers before it. The rest of a longer packet is ignored.
 pub(super) const BUFFER_BYTES: usize = 65_535 + 128;

@@ -21,7 +21,7 @@ use midge::seal::{Keyring, VERSION_SEALED};
 
 use super::options::Options;
 use super::{Failure, connection};
-use crate::keys::{Trouble, file};
+use crate::services::keys::{Trouble, file};
 use input::Input;
 use output::Output;
 

@@ -7,7 +7,7 @@ use midge::wire::Token;
 
 use crate::cli::Failure;
 use crate::http::{TextBuffer, json};
-use crate::text::Quoted;
+use crate::sys::text::Quoted;
 
 /// The size of the output buffer, in bytes. Any section or row fits into half of the buffer.
 pub(super) const BYTES: usize = 4096;

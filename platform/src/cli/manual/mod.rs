@@ -10,7 +10,7 @@ use midge::State;
 use super::commands::{COMMANDS, Command};
 use super::options::{HELP, Opt, Topic};
 use super::packed::{Packed, TEXT_BYTES};
-use crate::logger;
+use crate::sys::logger;
 
 pub use man::man_page;
 pub use shells::{bash, fish, zsh};

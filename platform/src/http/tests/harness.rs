@@ -12,8 +12,8 @@ use midge::{Duration, Instant};
 use nix::errno::Errno;
 
 use super::super::*;
-use crate::poll::{Events, Poll, Token};
-use crate::socket::Socket;
+use crate::sys::poll::{Events, Poll, Token};
+use crate::sys::socket::Socket;
 
 /// An application with a clock. [`World`] sets this clock before each run of the server.
 pub(crate) trait Timed: App {

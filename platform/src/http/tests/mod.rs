@@ -20,7 +20,7 @@ use harness::{Client, Timed, get};
 
 use super::reply::BODY_ROOM;
 use super::*;
-use crate::poll::{Events, Poll, Token};
+use crate::sys::poll::{Events, Poll, Token};
 
 /// The number of rows of `/list`: as many as the member table of an agent has.
 const ROWS: u64 = 8192;
@@ -200,7 +200,7 @@ type World = harness::World<Fake>;
 
 impl World {
     fn new() -> Self {
-        crate::own_descriptors::use_own_descriptors();
+        crate::sys::own_descriptors::use_own_descriptors();
         Self::with(Fake::default())
     }
 }

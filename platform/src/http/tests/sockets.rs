@@ -18,7 +18,7 @@ struct Scratch(PathBuf);
 impl Scratch {
     fn new() -> Self {
         static COUNT: AtomicU32 = AtomicU32::new(0);
-        crate::own_descriptors::use_own_descriptors();
+        crate::sys::own_descriptors::use_own_descriptors();
         let count = COUNT.fetch_add(1, Ordering::Relaxed);
         let path = std::env::temp_dir().join(format!("midge-http-{}-{count}", std::process::id()));
         fs::create_dir(&path).unwrap();

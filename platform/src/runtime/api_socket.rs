@@ -1,0 +1,142 @@
+//! The sockets on which the API listens, and the choice of a path for the Unix socket.
+
+use core::fmt;
+use std::os::fd::{AsFd, BorrowedFd};
+
+use midge::Address;
+use nix::errno::Errno;
+use nix::sys::stat::Mode;
+use nix::unistd::mkdir;
+
+use crate::http::{Access, BindError, Listener, UnixSocket, bind_unix};
+use crate::runtime::StartError;
+use crate::sys::os::retry_while_taken;
+use crate::sys::socket::{PATH_BYTES, Socket, SocketPath, SocketPaths};
+
+pub(crate) enum ApiListener {
+    Unix(UnixSocket),
+    /// `option` is the command-line option that sets the address: `http` or `metrics`.
+    Tcp {
+        socket: Socket,
+        option: &'static str,
+        bound: Address,
+    },
+}
+
+impl AsFd for ApiListener {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        match self {
+            Self::Unix(socket) => socket.as_fd(),
+            Self::Tcp { socket, .. } => socket.as_fd(),
+        }
+    }
+}
+
+impl Listener for ApiListener {
+    fn accept(&self) -> Result<Socket, Errno> {
+        match self {
+            Self::Unix(socket) => socket.accept(),
+            Self::Tcp { socket, .. } => socket.accept(),
+        }
+    }
+}
+
+/// Why the agent cannot make its API socket at a path.
+#[derive(Debug)]
+pub(crate) enum NoSocket {
+    /// The path is longer than [`PATH_BYTES`].
+    Long,
+    Obstacle(BindError),
+}
+
+impl NoSocket {
+    /// Whether the directory is missing, or this user has no access to the path. If so, [`bind`] tries
+    /// [`SocketPaths::second`].
+    fn is_inaccessible(&self) -> bool {
+        let Self::Obstacle(
+            BindError::Unclear(error)
+            | BindError::Directory(error)
+            | BindError::Lock(error)
+            | BindError::Socket(error),
+        ) = self
+        else {
+            return false;
+        };
+        matches!(error, Errno::EACCES | Errno::EPERM | Errno::EROFS | Errno::ENOENT)
+    }
+
+    /// Writes what is wrong with this path, and what to do.
+    pub(crate) fn write(&self, f: &mut fmt::Formatter<'_>, path: &SocketPath) -> fmt::Result {
+        let Self::Obstacle(obstacle) = self else {
+            return write!(
+                f,
+                "the path of the API socket is longer than the {PATH_BYTES} bytes that the system allows; \
+                 choose a shorter --api PATH: {path}"
+            );
+        };
+        let remedy = match obstacle {
+            BindError::InUse => "stop it with `midge leave`, or give another --api PATH",
+            BindError::IsADirectory => "give a path in it, or another one, with --api PATH",
+            BindError::NotASocket => "remove it, or give another --api PATH",
+            BindError::Group(_) => {
+                "run the agent as root or as a member of the group, or give another --api-group"
+            }
+            _ => "choose another path for the API socket with --api PATH",
+        };
+        write!(f, "{path}: {obstacle}; {remedy}")
+    }
+}
+
+/// Listens at the first path. If the first path is not accessible, listens at the second one.
+///
+/// # Errors
+/// A path is accessible, but the agent cannot listen there, for example because another agent does. If neither path is
+/// accessible, the error is about the first one.
+pub(crate) fn bind(
+    paths: &SocketPaths,
+    access: Access,
+) -> Result<(UnixSocket, SocketPath), StartError> {
+    let made = make_own_directory(paths.first).map_err(NoSocket::Obstacle);
+    let error = match made.and_then(|()| bind_at(&paths.first, access)) {
+        Ok(socket) => return Ok((socket, paths.first)),
+        Err(error) => error,
+    };
+    if let Some(second) = &paths.second
+        && error.is_inaccessible()
+    {
+        match bind_at(second, access) {
+            Ok(socket) => return Ok((socket, *second)),
+            Err(other) if other.is_inaccessible() => {}
+            Err(other) => return Err(StartError::Api(*second, other)),
+        }
+    }
+    Err(StartError::Api(paths.first, error))
+}
+
+/// Like [`UnixSocket::renew`], but also makes the default directory again.
+pub(crate) fn renew(
+    socket: &UnixSocket,
+    path: SocketPath,
+) -> Result<Option<UnixSocket>, BindError> {
+    socket.renew().or_else(|_| make_own_directory(path).and_then(|()| socket.renew()))
+}
+
+fn make_own_directory(socket: SocketPath) -> Result<(), BindError> {
+    let Some(directory) = socket.own_directory() else { return Ok(()) };
+    match mkdir(directory.as_c_str(), Mode::from_bits_truncate(0o755)) {
+        Ok(()) | Err(Errno::EEXIST) => Ok(()),
+        Err(error) => Err(BindError::Directory(error)),
+    }
+}
+
+fn bind_at(path: &SocketPath, access: Access) -> Result<UnixSocket, NoSocket> {
+    let c_path = path.c_path().ok_or(NoSocket::Long)?;
+    let mut bound = Err(BindError::InUse);
+    // `retry_while_taken` tries again for a moment if another process has the path. `bound` has the result of the last
+    // attempt.
+    let _ = retry_while_taken(Errno::EADDRINUSE, &mut || {
+        bound = bind_unix(c_path.as_c_str(), access);
+        if matches!(bound, Err(BindError::InUse)) { Err(Errno::EADDRINUSE) } else { Ok(()) }
+    });
+    bound.map_err(NoSocket::Obstacle)
+}

@@ -1,0 +1,52 @@
+//! Why an agent cannot start, or cannot restart its node with another address.
+
+use core::fmt;
+
+use midge::ConfigError;
+use nix::errno::Errno;
+
+use crate::discovery::advertise::NoChoice;
+use crate::runtime::api_socket::NoSocket;
+use crate::runtime::udp::BindError;
+use crate::services::keys::file::KeyFileError;
+use crate::state::state_dir::Unusable;
+use crate::sys::os::Reason;
+use crate::sys::socket::SocketPath;
+
+#[derive(Debug)]
+pub(crate) enum StartError {
+    /// The step that failed, such as `start the loop`, and its error.
+    System(&'static str, Errno),
+    Bind(BindError),
+    /// There is no address at which other nodes reach this one.
+    Address(NoChoice),
+    /// The path of the state directory, and why it cannot be used.
+    StateDir(&'static str, Unusable),
+    /// The path of the key file, and why it cannot be used.
+    Keys(&'static str, KeyFileError),
+    Api(SocketPath, NoSocket),
+    Config(ConfigError),
+}
+
+impl fmt::Display for StartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::System(what, error) => write!(f, "cannot {what}: {}", Reason(*error)),
+            Self::Bind(error) => error.fmt(f),
+            Self::Address(error) => error.fmt(f),
+            Self::StateDir(path, error) => write!(f, "--state-dir: {path}: {error}"),
+            Self::Keys(path, error) => {
+                write!(f, "--key-file: {path}: ")?;
+                error.write(f, path)
+            }
+            Self::Api(path, error) => error.write(f, path),
+            Self::Config(error) => error.fmt(f),
+        }
+    }
+}
+
+impl From<BindError> for StartError {
+    fn from(error: BindError) -> Self {
+        Self::Bind(error)
+    }
+}

@@ -1,0 +1,378 @@
+//! The UDP socket of the node, and functions for other IP sockets of the agent.
+
+use core::fmt;
+use core::net::{Ipv4Addr, Ipv6Addr, SocketAddrV4, SocketAddrV6};
+
+use midge::limits::MTU_BYTES;
+use midge::{Address, Instant, Node, Transmit};
+use nix::errno::Errno;
+use nix::sys::socket::{
+    AddressFamily, Backlog, GetSockOpt, MsgFlags, SetSockOpt, SockType, SockaddrIn6,
+    SockaddrStorage, getsockname, listen, recvfrom, sendto, setsockopt, sockopt,
+};
+
+use crate::discovery::address::{DEFAULT_PORT, scope, with_scope};
+use crate::discovery::networks::Networks;
+use crate::runtime::send_limit::{Receiver, SendLimit};
+use crate::runtime::{NetworkSettings, Settings};
+use crate::sys::os::{Reason, retry_while_taken};
+use crate::sys::poll::{Interest, Poll, Token};
+use crate::sys::socket::Socket;
+
+/// Space for a received datagram. It is one byte longer than the longest valid datagram, so that the node recognises
+/// longer ones.
+pub(crate) type Buffer = [u8; MTU_BYTES + 1];
+
+/// The least size of each buffer, bytes. Linux allows no more with its traditional `wmem_max` and `rmem_max`.
+const BUFFER_BYTES: usize = 416 * 1024;
+
+pub(crate) enum Received {
+    /// The sender and the length of the datagram.
+    Datagram(Address, usize),
+    /// The socket is empty, or has an error.
+    Nothing,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sent {
+    /// The datagram was sent, or dropped and counted.
+    Done,
+    /// The buffer of the socket is full, so the datagram waits.
+    Full,
+}
+
+pub(crate) struct Udp<'s> {
+    socket: Socket,
+    /// Datagrams may be waiting in the socket.
+    pub(crate) is_readable: bool,
+    token: Token,
+    /// Whether the socket is IPv6.
+    v6: bool,
+    /// Set while the datagram in `outgoing` waits, because the buffer of the socket is full.
+    held: Option<Transmit>,
+    limit: SendLimit,
+    pub(crate) outgoing: [u8; MTU_BYTES],
+    /// The networks that datagrams may come from.
+    pub(crate) allowed: &'s Networks,
+    /// How many datagrams could not be sent. Possible reasons are a missing route, a firewall, a lack of memory, a
+    /// receiver with another IP version, and the [`SendLimit`].
+    pub(crate) send_dropped: u64,
+}
+
+impl<'s> Udp<'s> {
+    /// Binds the socket, by default to all addresses. Also returns the bound address, whose port the system may have
+    /// chosen.
+    ///
+    /// # Errors
+    /// The address cannot be bound.
+    pub(crate) fn bind(
+        settings: &'s Settings,
+        poll: &Poll,
+        token: Token,
+    ) -> Result<(Self, Address), BindError> {
+        let NetworkSettings { bind: address, ref allowed, .. } = settings.network;
+        let wanted = address.unwrap_or(Address::v6([0; 16], DEFAULT_PORT));
+        let kind = SockType::Datagram;
+        let result =
+            if address.is_none() { open_any(DEFAULT_PORT, kind) } else { open(wanted, kind) };
+        let bound = result.and_then(|(socket, v6)| {
+            poll.add(&socket, token, Interest::Read)?;
+            let bound = local_address(&socket)?;
+            Ok((socket, v6, bound))
+        });
+        let (socket, v6, bound) = bound.map_err(|error| {
+            let may_lose_vote = settings.state_dir.is_some() && !settings.council.keeps_vote;
+            BindError { option: "bind", address: wanted, error, may_lose_vote }
+        })?;
+        enlarge_buffer(&socket, sockopt::SndBuf);
+        enlarge_buffer(&socket, sockopt::RcvBuf);
+        let udp = Self {
+            socket,
+            is_readable: true,
+            token,
+            v6,
+            held: None,
+            limit: SendLimit::NEW,
+            outgoing: [0; MTU_BYTES],
+            allowed,
+            send_dropped: 0,
+        };
+        Ok((udp, bound))
+    }
+
+    /// How many received datagrams the system has dropped because the buffer of the socket was full.
+    pub(crate) fn receive_dropped(&self) -> u64 {
+        self.socket.dropped().into()
+    }
+
+    /// Reads one datagram. After `Nothing`, the caller has to wait for the next event of the socket: an error may
+    /// persist, and reading again would keep the agent busy. Errors are not reported here. The node notices them
+    /// anyway: if no datagrams arrive, its probes fail.
+    pub(crate) fn receive(&mut self, buffer: &mut Buffer) -> Received {
+        let Ok((from, len)) = receive_from(&self.socket, buffer) else { return Received::Nothing };
+        // Members know each other by addresses without a scope.
+        let from = with_scope(from, 0);
+        self.limit.note_received(from);
+        Received::Datagram(from, len)
+    }
+
+    /// Whether a datagram waits because the buffer of the socket is full. Until that datagram is sent, the loop
+    /// asks the node for no other one. So the next datagram has the newest rumours.
+    pub(crate) fn is_full(&self) -> bool {
+        self.held.is_some()
+    }
+
+    /// Whether the socket can take datagrams to seeds, so that the [`SendLimit`] drops none of them. They must not
+    /// crowd the buffer either.
+    pub(crate) fn has_room_to_spare(&self) -> bool {
+        let (used, size) = self.socket.send_buffer();
+        !self.is_full() && used <= size / 3
+    }
+
+    /// Sends the datagram that `node` has written to `outgoing`.
+    pub(crate) fn send<const N: usize>(
+        &mut self,
+        now: Instant,
+        node: &Node<N>,
+        transmit: Transmit,
+        poll: &Poll,
+    ) -> Sent {
+        let receiver = Receiver::at(transmit.to, node, now);
+        if !self.limit.allows(now, transmit.to, receiver, || self.socket.send_buffer()) {
+            self.send_dropped += 1;
+            return Sent::Done;
+        }
+        let sent = self.try_send(transmit);
+        if sent == Sent::Full {
+            self.held = Some(transmit);
+            self.watch(poll, Interest::ReadWrite);
+        }
+        sent
+    }
+
+    /// Sends the waiting datagram, if the socket has room again.
+    pub(crate) fn resume(&mut self, poll: &Poll) {
+        let Some(transmit) = self.held else { return };
+        if self.try_send(transmit) == Sent::Done {
+            self.held = None;
+            // With `ReadWrite`, the kernel would wake the loop after each datagram that it has sent.
+            self.watch(poll, Interest::Read);
+        }
+    }
+
+    fn try_send(&mut self, transmit: Transmit) -> Sent {
+        let datagram = &self.outgoing[..transmit.len];
+        match send_to(&self.socket, datagram, transmit.to, self.v6) {
+            Ok(()) => Sent::Done,
+            Err(Errno::EAGAIN) => Sent::Full,
+            Err(_) => {
+                self.send_dropped += 1;
+                Sent::Done
+            }
+        }
+    }
+
+    fn watch(&self, poll: &Poll, interest: Interest) {
+        // This fails only for a descriptor that is not registered.
+        let _ = poll.modify(&self.socket, self.token, interest);
+    }
+}
+
+fn enlarge_buffer(socket: &Socket, option: impl GetSockOpt<Val = usize> + SetSockOpt<Val = usize>) {
+    if option.get(socket).is_ok_and(|size| size < BUFFER_BYTES) {
+        // Linux doubles the value. The agent also works with a smaller buffer.
+        let _ = option.set(socket, &(BUFFER_BYTES / 2));
+    }
+}
+
+/// Binds a socket to `[::]`, where it receives IPv6 and IPv4. If IPv6 is missing or switched off, binds it to `0.0.0.0`
+/// instead. Also returns whether the socket is IPv6.
+pub(crate) fn open_any(port: u16, kind: SockType) -> Result<(Socket, bool), Errno> {
+    match open(Address::v6([0; 16], port), kind) {
+        Err(Errno::EADDRNOTAVAIL | Errno::EAFNOSUPPORT) => open(Address::v4([0; 4], port), kind),
+        result => result,
+    }
+}
+
+/// Reads one datagram. Returns the sender with its scope, and the length.
+pub(crate) fn receive_from(socket: &Socket, space: &mut [u8]) -> Result<(Address, usize), Errno> {
+    let (len, from) = recvfrom::<SockaddrStorage>(socket.raw(), space)?;
+    let Some(from) = from else { return Ok((Address::NONE, len)) };
+    let scope = from.as_sockaddr_in6().map_or(0, SockaddrIn6::scope_id);
+    Ok((with_scope(from_system(&from), scope), len))
+}
+
+/// Sends one datagram. `v6`: whether the socket is IPv6.
+pub(crate) fn send_to(
+    socket: &Socket,
+    datagram: &[u8],
+    to: Address,
+    v6: bool,
+) -> Result<(), Errno> {
+    let to = to_system(to, v6);
+    sendto(socket.raw(), datagram, &to, MsgFlags::empty()).map(|_| ())
+}
+
+/// Binds a socket. Also returns whether it is IPv6. A socket at `[::]` accepts IPv4, too.
+fn open(address: Address, kind: SockType) -> Result<(Socket, bool), Errno> {
+    let v6 = address.octets_v4().is_none();
+    let socket = socket(v6, kind)?;
+    if v6 {
+        setsockopt(&socket, sockopt::Ipv6V6Only, &false)?;
+    }
+    if kind == SockType::Stream {
+        // Without this option, a restarted agent could not listen until its old connections have timed out.
+        setsockopt(&socket, sockopt::ReuseAddr, &true)?;
+        // With this option, the system sends each part of an HTTP answer without delay. Accepted connections inherit
+        // this option and `TcpUserTimeout`.
+        setsockopt(&socket, sockopt::TcpNoDelay, &true)?;
+        // With this option, the system closes the connection of a client whose host has failed.
+        setsockopt(&socket, sockopt::TcpUserTimeout, &UNACKNOWLEDGED_MS)?;
+    }
+    let system = to_system(address, v6);
+    if address.port() == 0 {
+        socket.bind(&system)?;
+    } else {
+        retry_while_taken(Errno::EADDRINUSE, &mut || socket.bind(&system))?;
+    }
+    Ok((socket, v6))
+}
+
+/// How long a TCP client may take to acknowledge data, ms.
+const UNACKNOWLEDGED_MS: u32 = 10_000;
+
+/// Listens for TCP connections. Also returns the bound address. `option` is the command-line option that sets
+/// `address`, for the error message.
+pub(crate) fn listen_tcp(
+    address: Address,
+    option: &'static str,
+) -> Result<(Socket, Address), BindError> {
+    let (any, port) = (Address::v6([0; 16], address.port()), address.port());
+    let kind = SockType::Stream;
+    let opened = if address == any { open_any(port, kind) } else { open(address, kind) };
+    let listening = opened.and_then(|(socket, _)| {
+        listen(&socket, Backlog::MAXCONN)?;
+        let bound = local_address(&socket)?;
+        Ok((socket, bound))
+    });
+    listening.map_err(|error| BindError { option, address, error, may_lose_vote: false })
+}
+
+/// Begins to connect over TCP. The socket is writable when the connection is established, or has failed.
+pub(crate) fn connect_tcp(to: Address) -> Result<Socket, Errno> {
+    let v6 = to.octets_v4().is_none();
+    let socket = socket(v6, SockType::Stream)?;
+    match socket.connect(&to_system(to, v6)) {
+        Ok(()) | Err(Errno::EINPROGRESS) => Ok(socket),
+        Err(error) => Err(error),
+    }
+}
+
+/// The address from which the machine sends to `target`. The port of the result means nothing. No datagram is sent.
+pub(crate) fn source_address(target: Address) -> Result<Address, Errno> {
+    let v6 = target.octets_v4().is_none();
+    find_source(&socket(v6, SockType::Datagram)?, target, v6)
+}
+
+/// Whether the machine has this address; `None` if the agent cannot find that out, because descriptors, ports or memory
+/// are used up. No datagram is sent: this function only asks the system which source address a datagram to `address`
+/// would have. This is `address` itself if the machine has it.
+pub(crate) fn has_address(address: Address) -> Option<bool> {
+    let v6 = address.octets_v4().is_none();
+    let socket = socket(v6, SockType::Datagram).ok()?;
+    // An interface may have two IPv4 addresses in one network. Without `bind`, the system would choose the first one as
+    // the source even if `address` is the second one.
+    let bound = if v6 { Ok(()) } else { socket.bind(&to_system(address.with_port(0), v6)) };
+    // With the setting `net.ipv4.ip_nonlocal_bind`, `bind` accepts every IPv4 address. But `find_source` calls
+    // `connect`, which fails if the machine does not have the address.
+    match bound.and_then(|()| find_source(&socket, address, v6)) {
+        Ok(source) => Some(source.ip() == address.ip()),
+        // Without a free port, `bind` returns the first error, and `connect` the second one.
+        Err(Errno::EADDRINUSE | Errno::EAGAIN | Errno::ENOBUFS | Errno::ENOMEM) => None,
+        Err(_) => Some(false),
+    }
+}
+
+fn find_source(socket: &Socket, target: Address, v6: bool) -> Result<Address, Errno> {
+    socket.connect(&to_system(target, v6))?;
+    local_address(socket)
+}
+
+fn socket(v6: bool, kind: SockType) -> Result<Socket, Errno> {
+    let family = if v6 { AddressFamily::Inet6 } else { AddressFamily::Inet };
+    let socket = Socket::new(family, kind)?;
+    if v6 {
+        // An error does no harm: a system without this option has no temporary addresses.
+        let _ = socket.prefer_lasting_source();
+    }
+    Ok(socket)
+}
+
+fn local_address(socket: &Socket) -> Result<Address, Errno> {
+    getsockname::<SockaddrStorage>(socket.raw()).map(|address| from_system(&address))
+}
+
+/// Converts an address that a system call has returned. The result is never `NONE`, because all sockets here are IP
+/// sockets.
+#[inline(never)]
+fn from_system(address: &SockaddrStorage) -> Address {
+    if let Some(v6) = address.as_sockaddr_in6() {
+        Address::v6(v6.ip().octets(), v6.port())
+    } else if let Some(v4) = address.as_sockaddr_in() {
+        Address::v4(v4.ip().octets(), v4.port())
+    } else {
+        Address::NONE
+    }
+}
+
+/// Converts an address for a system call. For an IPv6 socket, an IPv4 address takes the form `::ffff:10.0.0.1`. With an
+/// IPv4 socket and an IPv6 address, the system call fails.
+fn to_system(address: Address, v6: bool) -> SockaddrStorage {
+    match address.octets_v4() {
+        Some(octets) if !v6 => SocketAddrV4::new(Ipv4Addr::from(octets), address.port()).into(),
+        _ => {
+            let ip = Ipv6Addr::from(*with_scope(address, 0).octets());
+            SocketAddrV6::new(ip, address.port(), 0, scope(address)).into()
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct BindError {
+    /// The name of the command-line option that sets the address, without `--`.
+    option: &'static str,
+    address: Address,
+    error: Errno,
+    /// The node may have a vote, and would lose it at another address.
+    may_lose_vote: bool,
+}
+
+impl BindError {
+    /// Whether another program has the port.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.error == Errno::EADDRINUSE
+    }
+}
+
+impl fmt::Display for BindError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { option, address, error, may_lose_vote } = self;
+        write!(f, "cannot listen on {address}: ")?;
+        let why = match error {
+            Errno::EADDRINUSE => {
+                "another program or agent has this port; stop it, or choose another port"
+            }
+            Errno::EADDRNOTAVAIL => {
+                "this machine does not have this address; choose one from `ip addr`"
+            }
+            Errno::EACCES => "only root may use ports below 1024; choose a higher one",
+            error => {
+                write!(f, "{}; choose another", Reason(*error))?;
+                ""
+            }
+        };
+        let vote =
+            if *may_lose_vote { ", and add --keep-vote if this is the only voter" } else { "" };
+        write!(f, "{why} with --{option} ADDR:PORT{vote}")
+    }
+}

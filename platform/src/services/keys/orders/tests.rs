@@ -1,0 +1,71 @@
+use std::os::fd::AsFd;
+
+use midge::limits::MTU_BYTES;
+use midge::seal::{Key, Sealing, XChaCha20Poly1305};
+use midge::{Address, Config};
+
+use super::*;
+use crate::services::messages::Kinds;
+
+const NOW: Instant = Instant::from_micros(1);
+
+/// A node answers `Question::Adopt` only after it has stored the new choice of keys. While the state directory hangs,
+/// these questions wait. They must not use up the room for messages.
+#[test]
+fn messages_arrive_while_the_state_directory_hangs() {
+    // A helper that never answers: its end of the socket stays open.
+    let hang: helper::Start = |_, socket| {
+        core::mem::forget(socket);
+        Ok(0)
+    };
+    let (poll, directory) = (Poll::new().unwrap(), std::fs::File::open("/proc/self").unwrap());
+    let directory = Some(directory.as_fd());
+    let (own, mut now) = (Address::v4([10, 0, 0, 1], 6434), NOW);
+    let mut node = Box::new(Node::EMPTY);
+    let keyring = Keyring::new(&XChaCha20Poly1305, Key::new([1; 32]));
+    node.set_keys(keyring, Sealing::Require, [1; SESSION_BYTES]);
+    let config = Config { epoch: 1_700_000_000_000, id: 7, ..Config::new("n", own) };
+    node.init(&config, [1; 32], 1, now).expect("a valid configuration");
+    let mut messages = Box::new(Messages::EMPTY);
+    let mut orders = KeyOrders::new(true, hang, Token(0));
+    orders.start(None, directory, &mut node, &mut messages);
+    node.start_messages(&mut messages.core);
+    let mut run = |now, node: &mut Node<4>, messages: &mut Messages| {
+        let mut both = node.with_messages(&mut messages.core);
+        both.handle_timeout(now);
+        while both.poll_transmit(now, &mut [0; MTU_BYTES]).is_some() {}
+        messages.run(now, None);
+        let _ = orders.run(now, &poll, directory, node, messages);
+    };
+    let question = Question::Adopt(Choice { version: Version::NONE.next(1), ..Choice::NONE });
+    for _ in 0..QUESTIONS + 4 {
+        let asked = messages.ask_agents(now, [own].into_iter(), &question.encode(), ANSWER_TIMEOUT);
+        run(now, &mut node, &mut messages);
+        now += Duration::from_secs(60);
+        run(now, &mut node, &mut messages);
+        messages.end_call(now, asked.unwrap());
+    }
+    messages.start_waiting(now, Kinds::ALL, None);
+    let receivers = Some([own].into_iter());
+    messages.call(now, receivers, b"hi", Duration::from_secs(10)).unwrap();
+    run(now, &mut node, &mut messages);
+    assert!(messages.next_request(now, Kinds::ALL, None, false).is_some());
+}
+
+#[test]
+fn greatest_possible_version_is_neither_reserved_nor_adopted() {
+    let mut orders = KeyOrders::new(false, helper::fork, Token(0));
+    let last = Version(u64::MAX);
+    orders.reserve(NOW, last, ANSWER_TIMEOUT);
+    orders.adopt(NOW, Choice { version: last, ..Choice::NONE });
+    assert_eq!(orders.newest_or_reserved(NOW), Version::NONE);
+    // `version` becomes the greatest version that this node can reserve. Even then, the node can adopt the next one.
+    let mut version = Version::NONE;
+    while version.next(0).can_be_reserved(Version::NONE) {
+        version = version.next(0);
+    }
+    orders.reserve(NOW, version, ANSWER_TIMEOUT);
+    assert_eq!(orders.newest_or_reserved(NOW), version);
+    orders.adopt(NOW, Choice { version: version.next(0), ..Choice::NONE });
+    assert_eq!(orders.newest(), version.next(0));
+}

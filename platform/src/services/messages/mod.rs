@@ -1,0 +1,231 @@
+//! The messages of this agent's clients. The core (the crate `midge`) exchanges them with other nodes, and this module
+//! keeps them until a client has read them.
+//!
+//! - [`calls`]: the requests that clients send, and the answers to them
+//! - [`inbox`]: the requests that programs of this node answer
+//! - [`bodies`]: the memory for both
+
+mod bodies;
+mod calls;
+mod inbox;
+
+use midge::limits::TRANSFERS;
+use midge::message::{self, CallError, Kind};
+use midge::{Address, Duration, Instant};
+
+use calls::Calls;
+pub(crate) use calls::{Outcome, Progress};
+use inbox::Inbox;
+pub(crate) use inbox::{ANSWER_TIMEOUT, AnswerError, Reaction, Received};
+
+use crate::sys::os;
+
+/// How many requests clients can have open. This limit and the next ones are smaller in tests, which have many nodes in
+/// one process.
+pub(crate) const CALLS: usize = if cfg!(test) { 4 } else { 32 };
+
+/// How many receivers all open requests can have together. One broadcast to all members fits.
+const RECEIVERS: usize = if cfg!(test) { 64 } else { 8_192 + CALLS };
+
+/// How many senders of requests this node remembers.
+const SENDERS: usize = if cfg!(test) { 8 } else { 8_192 };
+
+/// How many unanswered requests this node keeps for its programs: this many to the leader, and this many broadcasts.
+/// The senders of further requests get the answer `busy`.
+pub(crate) const ROOM: usize = if cfg!(test) { 3 } else { 8 };
+
+/// How many requests to programs this node can store, both kinds together. When a kind has [`ROOM`] requests, up to
+/// [`TRANSFERS`] more can still arrive, because this node has already received a part of them.
+const RECEIVED: usize = 2 * (ROOM + TRANSFERS);
+
+pub(crate) type Core = message::Messages<SENDERS, RECEIVERS, CALLS>;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Stats {
+    /// Answers to requests of clients.
+    pub(crate) answers: u64,
+    /// Requests of clients that got no answer. A broadcast counts once for each node that has not answered.
+    pub(crate) failures: u64,
+    /// Requests that programs of this node got.
+    pub(crate) received: u64,
+    /// Requests that a program of this node could not answer, or not in time.
+    pub(crate) program_failures: u64,
+}
+
+/// All messages of this agent's clients.
+#[derive(Debug)]
+pub struct Messages {
+    pub(crate) core: Core,
+    calls: Calls,
+    inbox: Inbox,
+    /// The number of disruptions at the last call of [`follow_disruptions`](Self::follow_disruptions).
+    disruptions: u32,
+    pub(crate) stats: Stats,
+}
+
+impl Messages {
+    /// All bytes are zero, so a static uses no memory until the first message.
+    pub const EMPTY: Self = Self {
+        core: Core::EMPTY,
+        calls: Calls::EMPTY,
+        inbox: Inbox::EMPTY,
+        disruptions: 0,
+        stats: Stats { answers: 0, failures: 0, received: 0, program_failures: 0 },
+    };
+
+    /// Tells the core if there was a disruption since the last call: the machine slept, was paused, or was restored
+    /// from a snapshot. `count` is the number of disruptions so far. Call this after each reading of the clocks, before
+    /// any other method.
+    pub(crate) fn follow_disruptions(&mut self, count: u32) {
+        if self.disruptions != count {
+            self.disruptions = count;
+            self.core.handle_disruption(os::now(), os::random_or_time());
+        }
+    }
+
+    /// Sends a request of a client to the members `receivers`, or to the leader if `receivers` is `None`. Returns the
+    /// number of the request.
+    pub(crate) fn call<R: Iterator<Item = Address>>(
+        &mut self,
+        now: Instant,
+        receivers: Option<R>,
+        body: &[u8],
+        timeout: Duration,
+    ) -> Result<u32, CallError> {
+        if self.calls.is_full() {
+            return Err(CallError::Busy);
+        }
+        let (kind, call) = match receivers {
+            None => (Kind::Send, self.core.send(now, body, timeout)?),
+            Some(members) => (Kind::Broadcast, self.core.broadcast(now, members, body, timeout)?),
+        };
+        Ok(self.calls.add(call, kind))
+    }
+
+    /// Sends a request to the agents of these members, not to their programs.
+    pub(crate) fn ask_agents(
+        &mut self,
+        now: Instant,
+        members: impl Iterator<Item = Address>,
+        body: &[u8],
+        timeout: Duration,
+    ) -> Result<u32, CallError> {
+        if self.calls.is_full() {
+            return Err(CallError::Busy);
+        }
+        let call = self.core.ask_drivers(now, members, body, timeout)?;
+        Ok(self.calls.add(call, Kind::Driver))
+    }
+
+    pub(crate) fn progress(&self, number: u32) -> Progress<'_> {
+        self.calls.progress(number)
+    }
+
+    /// Removes the outcome that [`progress`](Self::progress) returns, because the client has received it.
+    pub(crate) fn finish_outcome(&mut self, number: u32) {
+        self.calls.finish_outcome(number);
+    }
+
+    /// Forgets a request, because the client has all answers or has gone.
+    pub(crate) fn end_call(&mut self, now: Instant, number: u32) {
+        self.calls.remove(now, &mut self.core, number);
+    }
+
+    /// Tells clients that their open requests are lost. Call this before the agent ends or its node gets another
+    /// address.
+    pub(crate) fn lose_calls(&mut self, now: Instant) {
+        self.calls.lose(now, &mut self.core);
+    }
+
+    /// Call this when a program begins to wait for requests of these kinds. `leadership` is as in
+    /// [`next_request`](Self::next_request).
+    pub(crate) fn start_waiting(&mut self, now: Instant, kinds: Kinds, leadership: Option<u64>) {
+        self.inbox.start_waiting(kinds);
+        self.inbox.run(now, leadership, &mut self.core, &mut self.stats);
+    }
+
+    /// Call this when a program stops waiting. If `comes_back` is true, the program will soon wait again, so it still
+    /// counts as present for a short time.
+    pub(crate) fn stop_waiting(&mut self, now: Instant, kinds: Kinds, comes_back: bool) {
+        self.inbox.stop_waiting(now, kinds, comes_back);
+    }
+
+    /// Gives a program its next request of these kinds. Returns the number of the request.
+    ///
+    /// - `leadership` is the fencing token of this node if it leads. Requests that this node took in an earlier
+    ///   leadership go back to their senders, unless a program already has them.
+    /// - `comes_back` is true if the program first answers this request, and then waits for the next one.
+    pub(crate) fn next_request(
+        &mut self,
+        now: Instant,
+        kinds: Kinds,
+        leadership: Option<u64>,
+        comes_back: bool,
+    ) -> Option<u64> {
+        self.inbox.next(now, kinds, leadership, comes_back, &mut self.stats)
+    }
+
+    /// The request with this number, which a program has got. `None` if it is already answered, or the time for an
+    /// answer is over.
+    pub(crate) fn received(&self, number: u64) -> Option<Received<'_>> {
+        self.inbox.received(number)
+    }
+
+    /// Takes a request back from a program that has not received all of it. Then another program can get the request.
+    pub(crate) fn put_back(&mut self, number: u64) {
+        self.inbox.put_back(number);
+    }
+
+    pub(crate) fn answer(
+        &mut self,
+        now: Instant,
+        number: u64,
+        reaction: Reaction,
+        body: &[u8],
+    ) -> Result<(), AnswerError> {
+        let result = self.inbox.answer(now, &mut self.core, number, reaction, body);
+        self.stats.program_failures += u64::from(result.is_ok() && reaction == Reaction::Failed);
+        result
+    }
+
+    /// When [`run`](Self::run) is due, or the core has something to do.
+    pub(crate) fn poll_timeout(&self) -> Instant {
+        self.core.poll_timeout().min(self.calls.poll_timeout()).min(self.inbox.poll_timeout())
+    }
+
+    /// Whether a program has ever waited for requests. If not, [`run`](Self::run) ignores `leadership`.
+    pub(crate) const fn was_used_by_programs(&self) -> bool {
+        self.inbox.is_used
+    }
+
+    /// Takes answers and requests from the core. Returns whether anything has changed for a client. `leadership` is as
+    /// in [`next_request`](Self::next_request).
+    pub(crate) fn run(&mut self, now: Instant, leadership: Option<u64>) -> bool {
+        let has_answers = self.calls.run(now, &mut self.core, &mut self.stats);
+        self.inbox.run(now, leadership, &mut self.core, &mut self.stats) | has_answers
+    }
+}
+
+/// Kinds of requests, one bit each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Kinds(pub(crate) u8);
+
+impl Kinds {
+    pub(crate) const NONE: Self = Self(0);
+    pub(crate) const SEND: Self = Self(1);
+    pub(crate) const BROADCAST: Self = Self(2);
+    pub(crate) const ALL: Self = Self(3);
+
+    const fn of(kind: Kind) -> Self {
+        match kind {
+            Kind::Send => Self::SEND,
+            Kind::Broadcast => Self::BROADCAST,
+            // The agent itself answers these requests.
+            Kind::Driver => Self::NONE,
+        }
+    }
+
+    const fn contains(self, kind: Kind) -> bool {
+        self.0 & Self::of(kind).0 != 0
+    }
+}

@@ -1,0 +1,4 @@
+//! The state directory, and the files in it.
+
+pub mod council_file;
+pub(crate) mod state_dir;

@@ -1,0 +1,248 @@
+//! Opens, locks, reads and replaces small files.
+
+use core::mem::MaybeUninit;
+use std::ffi::CStr;
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
+
+use nix::errno::Errno;
+use nix::fcntl::{FlockArg, OFlag, open, openat, renameat};
+use nix::libc;
+use nix::sys::stat::Mode;
+use nix::unistd::{Whence, fsync, lseek, read};
+
+use crate::sys::os::write_all;
+
+/// The space for `/etc/hosts` or `/etc/resolv.conf`, in bytes.
+pub(crate) const FILE_BYTES: usize = 65_536;
+
+/// Reads a file, or as many whole lines as fit.
+///
+/// # Errors
+/// Those of open(2) and read(2); `ESPIPE` for a pipe.
+#[inline(never)]
+pub(crate) fn read_file<'a>(path: &str, space: &'a mut [u8]) -> Result<&'a [u8], Errno> {
+    let file = open_file(path)?;
+    // This call refuses pipes, because a pipe without a writer would look like an empty file.
+    lseek(&file, 0, Whence::SeekSet)?;
+    read_all(file, space)
+}
+
+/// Reads a file of any length, and shows it to `see` in pieces of whole lines. Each line must end with a line feed.
+///
+/// # Errors
+/// Those of open(2) and read(2); `EOVERFLOW` for a line that does not fit into `space`.
+pub(crate) fn read_in_pieces(
+    path: &str,
+    space: &mut [u8],
+    see: &mut dyn FnMut(&[u8]),
+) -> Result<(), Errno> {
+    let file = open_file(path)?;
+    let mut kept = 0;
+    loop {
+        let len = kept + read_bytes(&file, &mut space[kept..])?;
+        if len < space.len() {
+            see(&space[..len]);
+            return Ok(());
+        }
+        let end = space.iter().rposition(|byte| *byte == b'\n').ok_or(Errno::EOVERFLOW)? + 1;
+        see(&space[..end]);
+        space.copy_within(end.., 0);
+        kept = len - end;
+    }
+}
+
+/// Opens a file for reading. If the file is a pipe, this function does not wait for a writer.
+///
+/// # Errors
+/// Those of open(2).
+#[inline(never)]
+pub(crate) fn open_file(path: &str) -> Result<OwnedFd, Errno> {
+    let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
+    open(c_path(path, &mut [0; PATH_BYTES])?, flags, Mode::empty())
+}
+
+/// Reads an open file, or as many whole lines as fit.
+///
+/// # Errors
+/// Those of read(2).
+#[inline(never)]
+pub(crate) fn read_all(file: OwnedFd, space: &mut [u8]) -> Result<&[u8], Errno> {
+    let mut len = read_bytes(&file, space)?;
+    if len == space.len() {
+        // The last line may be cut off, for example `10.0.0.1` instead of `10.0.0.12`, so it is left out.
+        len = space.iter().rposition(|byte| matches!(byte, b'\n' | b'\r')).unwrap_or(0);
+    }
+    Ok(&space[..len])
+}
+
+/// Reads an open file until its end, or until `space` is full. Returns the number of bytes.
+///
+/// # Errors
+/// Those of read(2).
+pub(crate) fn read_bytes(file: &OwnedFd, space: &mut [u8]) -> Result<usize, Errno> {
+    let mut len = 0;
+    loop {
+        match read(file, &mut space[len..])? {
+            0 => return Ok(len),
+            n => len += n,
+        }
+    }
+}
+
+/// Replaces the file `name`: writes the content to the file `new_name`, then renames this file to `name`. Returns when
+/// the disk has the new content.
+///
+/// # Errors
+/// Those of the system. After an error, the file `name` has the whole old or the whole new content.
+pub(crate) fn replace(
+    directory: BorrowedFd<'_>,
+    [new_name, name]: [&CStr; 2],
+    content: &[u8],
+) -> Result<(), Errno> {
+    let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_TRUNC | OFlag::O_CLOEXEC;
+    let mode = Mode::S_IRUSR | Mode::S_IWUSR;
+    let file = openat(directory, new_name, flags | OFlag::O_NOFOLLOW, mode)?;
+    write_all(file.as_fd(), content)?;
+    fsync(&file)?;
+    renameat(directory, new_name, directory, name)?;
+    sync_directory(directory)
+}
+
+/// Waits until the names in a directory are on the disk, and its own name, too. The directory may be new, and a power
+/// cut would then take it away with all its files. The agent does not do this right after mkdir(2), because only its
+/// helpers may wait for a disk.
+///
+/// # Errors
+/// Those of fsync(2).
+pub(crate) fn sync_directory(directory: BorrowedFd<'_>) -> Result<(), Errno> {
+    fsync(directory)?;
+    let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
+    match openat(directory, c"..", flags, Mode::empty()).and_then(fsync) {
+        // The parent is closed to this user, or cannot be written. So somebody else has made the directory.
+        Err(Errno::EACCES | Errno::EPERM | Errno::EROFS | Errno::EINVAL) => Ok(()),
+        synced => synced,
+    }
+}
+
+/// Locks an open file or directory; does not wait.
+///
+/// # Errors
+/// Those of flock(2): `EAGAIN` if another process has the lock.
+pub(crate) fn lock(file: &OwnedFd) -> Result<(), Errno> {
+    #[expect(deprecated, reason = "`Flock` can panic; the error texts add 4 KB to the program")]
+    nix::fcntl::flock(file.as_raw_fd(), FlockArg::LockExclusiveNonblock)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FileId {
+    pub(crate) device: u64,
+    pub(crate) inode: u64,
+}
+
+/// The metadata of a file.
+pub(crate) struct Metadata {
+    /// Such as `S_IFREG`.
+    pub(crate) kind: u32,
+    /// Such as `0o644`.
+    pub(crate) permissions: u32,
+    /// The user id of the owner.
+    pub(crate) owner: u32,
+    pub(crate) bytes: u64,
+    pub(crate) id: FileId,
+    /// No directory has the file any more. Only a descriptor or a mount keeps it.
+    pub(crate) is_removed: bool,
+}
+
+/// Reads the metadata of the file at `path`, or of the open file `fd` if `path` is empty. Follows no symbolic link.
+///
+/// # Errors
+/// Those of statx(2).
+pub(crate) fn read_metadata(fd: RawFd, path: &CStr) -> Result<Metadata, Errno> {
+    // The functions of the C library would add 600 bytes to the program.
+    let mut file = MaybeUninit::<libc::statx>::zeroed();
+    let flags = libc::AT_EMPTY_PATH | libc::AT_SYMLINK_NOFOLLOW;
+    let wanted = libc::STATX_BASIC_STATS;
+    let (path, place) = (path.as_ptr(), file.as_mut_ptr());
+    // SAFETY: the system reads the string `path`, and writes one `statx` to `place`. A `statx` of zeros is valid, so
+    // `file` is initialized in any case.
+    let file = unsafe {
+        Errno::result(libc::syscall(libc::SYS_statx, fd, path, flags, wanted, place))?;
+        file.assume_init()
+    };
+    let device = libc::makedev(file.stx_dev_major, file.stx_dev_minor);
+    Ok(Metadata {
+        kind: u32::from(file.stx_mode) & libc::S_IFMT,
+        permissions: u32::from(file.stx_mode) & 0o777,
+        owner: file.stx_uid,
+        bytes: file.stx_size,
+        id: FileId { device, inode: file.stx_ino },
+        is_removed: file.stx_nlink == 0,
+    })
+}
+
+/// The length of the longest path, in bytes, including the null byte at its end.
+pub(crate) const PATH_BYTES: usize = 1_024;
+
+/// The path as a C string. All bytes of `space` have to be zero.
+///
+/// # Errors
+/// The path is too long, or has a null byte.
+pub(crate) fn c_path<'a>(path: &str, space: &'a mut [u8; PATH_BYTES]) -> Result<&'a CStr, Errno> {
+    if path.contains('\0') {
+        return Err(Errno::EINVAL);
+    }
+    let start = space.get_mut(..path.len()).ok_or(Errno::ENAMETOOLONG)?;
+    start.copy_from_slice(path.as_bytes());
+    CStr::from_bytes_until_nul(space).map_err(|_| Errno::ENAMETOOLONG)
+}
+
+/// The FNV-1a hash. It detects accidental changes, but no attack.
+pub(crate) fn checksum(bytes: &[u8]) -> u64 {
+    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |sum, byte| {
+        (sum ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn path_with_a_null_byte_is_refused() {
+        assert_eq!(c_path("a\0b", &mut [0; PATH_BYTES]), Err(Errno::EINVAL));
+        assert_eq!(c_path("a", &mut [0; PATH_BYTES]), Ok(c"a"));
+    }
+
+    #[test]
+    fn checksums_are_those_of_fnv_1a() {
+        // These sums are from the test suite of the authors of FNV.
+        assert_eq!(checksum(b""), 0xcbf2_9ce4_8422_2325);
+        assert_eq!(checksum(b"foobar"), 0x8594_4171_f739_67e8);
+    }
+
+    #[test]
+    fn pieces_of_a_file_have_whole_lines_and_lose_nothing() {
+        let path = "/proc/self/limits";
+        let mut text = Vec::new();
+        let mut see = |piece: &[u8]| {
+            assert!(piece.last().is_none_or(|byte| *byte == b'\n'), "{piece:?}");
+            text.extend_from_slice(piece);
+        };
+        assert_eq!(read_in_pieces(path, &mut [0; 200], &mut see), Ok(()));
+        assert_eq!(text, std::fs::read(path).unwrap());
+        assert_eq!(read_in_pieces(path, &mut [0; 8], &mut |_| {}), Err(Errno::EOVERFLOW));
+    }
+
+    #[test]
+    fn file_is_read_up_to_the_last_whole_line_that_fits() {
+        let mut space = [0; 8];
+        // The first line does not fit.
+        assert_eq!(read_file("/proc/self/status", &mut space), Ok(&[][..]));
+        let mut space = [0; 32];
+        let status = read_file("/proc/self/status", &mut space).expect("a file");
+        assert!(status.starts_with(b"Name:\t") && status.len() < 32, "{status:?}");
+        assert_eq!(read_file("/proc/self/none", &mut space), Err(Errno::ENOENT));
+        assert_eq!(read_file("/proc/self", &mut space), Err(Errno::EISDIR));
+        assert_eq!(read_file(&"x".repeat(1_024), &mut space), Err(Errno::ENAMETOOLONG));
+    }
+}

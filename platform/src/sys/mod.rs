@@ -1,0 +1,19 @@
+//! What the operating system provides: files, sockets, signals, and waiting for events.
+
+pub mod arena;
+pub(crate) mod files;
+pub(crate) mod group;
+pub(crate) mod helper;
+pub(crate) mod lines;
+pub(crate) mod logger;
+pub(crate) mod os;
+#[cfg(test)]
+pub(crate) mod own_descriptors;
+pub mod poll;
+pub(crate) mod redact;
+pub(crate) mod signals;
+pub mod socket;
+pub(crate) mod systemd;
+pub(crate) mod text;
+#[cfg(test)]
+pub(crate) mod zeroed;
