@@ -18,6 +18,8 @@
 pub mod events;
 
 pub(crate) mod clock;
+pub(crate) mod server;
+pub(crate) mod socket;
 
 mod answers;
 mod arguments;

@@ -15,6 +15,7 @@ use midge::{Address, Duration, Instant, Node};
 use nix::errno::Errno;
 
 use crate::api::events::Kind;
+use crate::api::server::ApiServer;
 use crate::api::{Api, VotingStatus};
 use crate::discovery::address::can_send_to;
 use crate::discovery::joining::Joining;
@@ -22,7 +23,6 @@ use crate::discovery::networks::allows;
 use crate::http::Topic;
 use crate::programs::children::Children;
 use crate::programs::claim_answers::{ClaimAnswers, log_kept_claim};
-use crate::runtime::api_server::ApiServer;
 use crate::runtime::clock::ClockWatch;
 use crate::runtime::founding::Founding;
 use crate::runtime::lease_log::LeaseLog;

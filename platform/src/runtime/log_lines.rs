@@ -6,11 +6,11 @@ use log::Level;
 use midge::{Address, Member, Node, Reject, Status};
 
 use crate::api::events::EventRecord;
+use crate::api::socket::ApiListener;
 use crate::api::{Api, Figure};
 use crate::discovery::advertise::{Choice, Doubt};
 use crate::discovery::seeds::Seeds;
 use crate::http::Stats;
-use crate::runtime::api_socket::ApiListener;
 use crate::sys::logger::{log_always, say};
 use crate::sys::socket::SocketPath;
 use crate::sys::text::Quoted;

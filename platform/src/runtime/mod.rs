@@ -1,8 +1,6 @@
 //! The agent. [`prepare`] runs first, and then the loop in [`driver`]. The node sends datagrams only in the loop. So if
 //! `prepare` fails, the other nodes notice nothing.
 
-pub(crate) mod api_server;
-pub(crate) mod api_socket;
 pub(crate) mod clock;
 pub(crate) mod descriptors;
 pub(crate) mod driver;
@@ -22,6 +20,9 @@ pub(crate) mod voting_address;
 use midge::limits::EPOCH_END;
 use midge::{Address, Config, Duration, Node};
 
+use crate::api::server::ApiServer;
+pub(crate) use crate::api::server::{Serve, serve_clients};
+use crate::api::socket::ApiListener;
 use crate::discovery::joining::{Joining, Space};
 pub(crate) use crate::discovery::networks::{Network, Networks};
 use crate::http::LISTENERS;
@@ -39,9 +40,6 @@ use crate::sys::poll::{Interest, Poll, Token};
 use crate::sys::signals::Signals;
 use crate::sys::socket::SocketPath;
 use crate::sys::systemd::Manager;
-use api_server::ApiServer;
-pub(crate) use api_server::{Serve, serve_clients};
-use api_socket::ApiListener;
 use clock::ClockWatch;
 use driver::Asked;
 pub(crate) use driver::Driver;
@@ -172,7 +170,7 @@ pub(crate) fn listen(
     let http = listen_tcp(settings.http, "http")?;
     let metrics = listen_tcp(settings.metrics, "metrics")?;
     let Some(paths) = &settings.paths else { return Ok(([None, http, metrics], SocketPath::NONE)) };
-    let (socket, path) = api_socket::bind(paths, settings.access)?;
+    let (socket, path) = crate::api::socket::bind(paths, settings.access)?;
     Ok(([Some(ApiListener::Unix(socket)), http, metrics], path))
 }
 

@@ -6,13 +6,13 @@ use midge::council::Constants;
 use midge::limits::{NAME_BYTES, TAGS_BYTES, VOTERS};
 use midge::{Address, Duration};
 
+use crate::api::server::Serve;
 use crate::clock::SEGMENT_PATHS;
 use crate::discovery::address::Target;
 use crate::discovery::dns::config::SERVERS;
 use crate::discovery::networks::Networks;
 use crate::http::Access;
 use crate::programs::child::CommandLine;
-use crate::runtime::api_server::Serve;
 use crate::services::keys::KeySettings;
 use crate::services::tags::changed_tags;
 use crate::sys::os::Strings;

@@ -5,8 +5,8 @@ use core::fmt;
 use midge::ConfigError;
 use nix::errno::Errno;
 
+use crate::api::socket::NoSocket;
 use crate::discovery::advertise::NoChoice;
-use crate::runtime::api_socket::NoSocket;
 use crate::runtime::udp::BindError;
 use crate::services::keys::file::KeyFileError;
 use crate::state::state_dir::Unusable;

@@ -4,9 +4,9 @@ use log::Level;
 use midge::{Address, Duration, Instant};
 
 use crate::api::events::Events;
+use crate::api::socket::{self, ApiListener};
 use crate::api::{About, Api, Counters};
 use crate::http::{BindError, Buffers, LISTENERS, Server, Slots, Topic};
-use crate::runtime::api_socket::{self, ApiListener};
 use crate::runtime::{API, CAPACITY, StartError, descriptors, fill_random, log_lines};
 use crate::services::tags::Holds;
 use crate::sys::logger::say;
@@ -114,7 +114,7 @@ impl<'m> ApiServer<'m> {
             return;
         }
         self.socket_check_at = now + SOCKET_CHECK_INTERVAL;
-        let restored = match api_socket::renew(socket, self.socket_path) {
+        let restored = match socket::renew(socket, self.socket_path) {
             Ok(None) => return,
             Ok(Some(new)) => self
                 .server
