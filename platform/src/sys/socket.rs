@@ -2,7 +2,7 @@
 
 use core::fmt;
 use std::ffi::{CStr, c_int};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 
 use nix::errno::Errno;
 use nix::libc;
@@ -72,9 +72,7 @@ impl Socket {
     /// # Errors
     /// Those of accept(2).
     pub fn accept(&self) -> Result<Self, Errno> {
-        let fd = socket::accept4(self.raw(), SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK)?;
-        // SAFETY: the system has just opened this descriptor, so nothing else owns it.
-        Ok(Self(unsafe { OwnedFd::from_raw_fd(fd) }))
+        socket::accept4(self, SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK).map(Self)
     }
 
     /// Reads the bytes that have arrived, and returns their number; 0 = the stream has ended. Fails with `EAGAIN` if no
