@@ -179,8 +179,7 @@ impl<const N: usize> Swim<N> {
     /// the reason for the silence.
     ///
     /// This node also suspects the silent helpers if all were silent, or if at least two were and the previous probe
-    /// had failed, too. After a crash of many members, it finds the dead ones with fewer probes this way: see "Silent
-    /// helpers" in `docs/decisions/membership.md`.
+    /// had failed, too. After a crash of many members, it finds the dead ones with fewer probes this way.
     fn fail_probe(&mut self) {
         self.stats.probes_failed = self.stats.probes_failed.wrapping_add(1);
         let helper_count = self.probing.probe.helper_count;

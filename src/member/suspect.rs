@@ -68,7 +68,7 @@ impl<const N: usize> Swim<N> {
     }
 
     /// Whether the suspicion is so new that the member may have had no time to refute it. During this time, this node
-    /// does not believe a rumour that the member has failed: see `docs/decisions/membership.md`.
+    /// does not believe a rumour that the member has failed: see `docs/architecture.md`.
     pub(super) fn is_recent_suspicion(&self, slot: Slot) -> bool {
         let row = self.row(slot);
         self.setup.lifeguard
