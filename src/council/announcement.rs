@@ -38,7 +38,7 @@ pub struct Announcement {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Word {
     /// Its node id.
-    #[serde(with = "postcard::fixint::le")]
+    #[serde(with = "crate::wire::fixed")]
     pub leader: u64,
     /// Rises whenever the leader begins or ceases to lead. It leads while this is odd.
     pub serial: u32,

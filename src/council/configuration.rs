@@ -12,7 +12,7 @@ use crate::limits::VOTERS;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Voter {
     /// Its node id.
-    #[serde(with = "postcard::fixint::le")]
+    #[serde(with = "crate::wire::fixed")]
     pub id: u64,
     /// Its address.
     pub address: Address,

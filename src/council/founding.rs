@@ -151,10 +151,10 @@ pub struct Intent {
     pub is_answer: bool,
     /// In a question, the id of the sender if nothing keeps it from founding. In an answer, the lowest such id that the
     /// sender has heard lately. [`NOBODY`] = none.
-    #[serde(with = "postcard::fixint::le")]
+    #[serde(with = "crate::wire::fixed")]
     pub founder: u64,
     /// A digest of the sender's list of founders; 0 = it has none.
-    #[serde(with = "postcard::fixint::le")]
+    #[serde(with = "crate::wire::fixed")]
     pub list: u64,
 }
 

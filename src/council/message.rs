@@ -13,7 +13,7 @@ pub struct Message {
     /// The sender's council.
     pub council: CouncilId,
     /// The sender's node id.
-    #[serde(with = "postcard::fixint::le")]
+    #[serde(with = "crate::wire::fixed")]
     pub from: u64,
     /// The sender's term.
     pub term: Term,
@@ -47,7 +47,7 @@ pub enum Body {
     /// The vote is on the sender's disk. A refusal is silent.
     Voted {
         /// Who has got the vote.
-        #[serde(with = "postcard::fixint::le")]
+        #[serde(with = "crate::wire::fixed")]
         candidate: u64,
     },
     /// A heartbeat.

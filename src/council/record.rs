@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::configuration::Configuration;
 use super::constants::Constants;
 use super::term::{CouncilId, NOBODY, Term, Version};
+use crate::wire::{Builder, decode};
 
 /// One version of the replicated state. Each change replaces all of it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -41,12 +42,12 @@ pub struct Record {
     /// The node's council. Without one, the node has no voters, and keeps the term and the constants of its last one.
     pub council: CouncilId,
     /// The node's id.
-    #[serde(with = "postcard::fixint::le")]
+    #[serde(with = "crate::wire::fixed")]
     pub node: u64,
     /// The greatest term that the node knows.
     pub term: Term,
     /// The candidate that this node has voted for in `term`; [`NOBODY`] = none yet.
-    #[serde(with = "postcard::fixint::le")]
+    #[serde(with = "crate::wire::fixed")]
     pub voted_for: u64,
     /// The newest replicated state that the node has.
     pub state: State,
@@ -67,13 +68,16 @@ impl Record {
 
     /// Writes the record to the front of the buffer, and returns these bytes.
     pub fn encode<'a>(&self, buffer: &'a mut [u8; Self::BYTES_MAX]) -> &'a [u8] {
-        postcard::to_slice(self, buffer).unwrap_or_default()
+        let mut builder = Builder::new(buffer);
+        builder.push(self);
+        let len = builder.len();
+        &buffer[..len]
     }
 
     /// The record with exactly these bytes; `None` if there is no such [valid](Self::is_valid) one.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
-        postcard::from_bytes_exact(bytes).ok().filter(Self::is_valid)
+        decode(bytes).filter(Self::is_valid)
     }
 
     /// Whether a node can have this record.

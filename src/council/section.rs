@@ -5,9 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::announcement::Announcement;
 use super::founding::Intent;
 use super::message::Message;
-use super::record::Record;
 use super::requests::{Answered, Ask};
-use crate::wire::{Builder, PartSection, kind};
+use crate::wire::{Builder, PartSection, kind, take};
 
 /// A section of the council.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,16 +38,13 @@ impl Section {
 
     /// Appends the section. Returns `false` and appends nothing if there is no room.
     pub fn encode(&self, builder: &mut Builder<'_>) -> bool {
-        // No section is much longer than the state in it.
-        let mut buffer = [0; Record::BYTES_MAX + 64];
-        postcard::to_slice(self, &mut buffer)
-            .is_ok_and(|body| builder.section(self.kind(), |it| it.put_bytes(body)))
+        builder.push_section(self.kind(), self)
     }
 
     /// `None` if no node can have sent this section. A later protocol may add fields at the end, which are skipped.
     #[must_use]
     pub fn decode(section: &PartSection<'_>) -> Option<Self> {
-        let decoded: Self = postcard::from_bytes(section.body()).ok()?;
+        let decoded: Self = take(&mut section.body())?;
         let is_valid = match &decoded {
             Self::Message(message) => message.is_valid(),
             Self::Announcement(announcement) => announcement.is_valid(),

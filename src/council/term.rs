@@ -13,7 +13,7 @@ pub struct CouncilId {
     /// One more than that of the council which this one has replaced.
     pub recoveries: u32,
     /// The Unix time of the founding in seconds, and then 32 random bits; 0 = no council.
-    #[serde(with = "postcard::fixint::le")]
+    #[serde(with = "crate::wire::fixed")]
     pub id: u64,
 }
 

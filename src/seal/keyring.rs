@@ -10,8 +10,7 @@ use super::key::{Fingerprint, Key};
 use super::sealer::open_with;
 use crate::address::Address;
 use crate::limits::{KEYS, MTU_BYTES};
-use crate::wire::Builder;
-use crate::wire::header::write_checksum;
+use crate::wire::header::set_checksum;
 
 /// Which datagrams a node with keys accepts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -118,9 +117,7 @@ impl Keyring {
         text: &mut [u8; MTU_BYTES],
     ) -> Option<usize> {
         let (len, _) = open_with(self, cluster, to, bytes, text)?;
-        let mut builder = Builder::new(text);
-        builder.mark_written(len);
-        write_checksum(cluster, &mut builder);
+        set_checksum(cluster, &mut text[..len]);
         Some(len)
     }
 

@@ -6,14 +6,14 @@
 
 use postcard::{DecodeError, DeserializerError, UnexpectedEnd};
 
-use super::kind::bit_of;
+pub use super::Builder;
 use crate::address::{Address, is_host_v4};
-use crate::limits::{EPOCH_END, MTU_BYTES, REFUTATION_END};
+use crate::limits::{EPOCH_END, REFUTATION_END};
 use crate::member::Incarnation;
 
 /// Four bytes that nobody can guess, such as the number of a probe. A peer that sends them back proves that it has
 /// received them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Token(pub [u8; 4]);
 
 /// Decodes fields from the front of some bytes.
@@ -257,131 +257,13 @@ pub(crate) fn is_v6(address: &Address) -> bool {
     address.octets_v4().is_none()
 }
 
-/// Encodes a datagram into a buffer. A value that does not fit is not written at all.
-#[derive(Debug)]
-pub struct Builder<'a> {
-    /// At most [`MTU_BYTES`].
-    buffer: &'a mut [u8],
-    used: usize,
-    /// This many bytes at the end of the buffer stay free for the seal, and for the second byte of a section's length.
-    reserved: usize,
-    /// Whether a value did not fit. The [`put_all`](Self::put_all) or [`section`](Self::section) that wrote the value
-    /// then removes all that it has written.
-    overflows: bool,
-    /// The types of the written sections, as bits; only types below 64.
-    kinds: u64,
-    /// A type below 64 occurs twice, so the datagram is malformed.
-    pub(super) repeats_kind: bool,
-}
-
-impl<'a> Builder<'a> {
-    /// Creates a builder that uses at most [`MTU_BYTES`] of the buffer.
-    pub fn new(buffer: &'a mut [u8]) -> Self {
-        Self::with_reserve(buffer, 0)
-    }
-
-    /// Like [`new`](Self::new), but the last `reserved` bytes of the buffer stay free. The buffer must have at least
-    /// `reserved` bytes.
-    pub(crate) fn with_reserve(buffer: &'a mut [u8], reserved: usize) -> Self {
-        let end = buffer.len().min(MTU_BYTES);
-        Self {
-            buffer: buffer.get_mut(..end).unwrap_or_default(),
-            used: 0,
-            reserved,
-            overflows: false,
-            kinds: 0,
-            repeats_kind: false,
-        }
-    }
-
-    /// The whole buffer, and the number of written bytes.
-    pub(crate) fn buffer_and_len(&mut self) -> (&mut [u8], usize) {
-        (self.buffer, self.used)
-    }
-
-    /// Removes all written bytes.
-    pub fn clear(&mut self) {
-        self.used = 0;
-        self.kinds = 0;
-        self.repeats_kind = false;
-    }
-
-    /// Marks the first `bytes` bytes of the buffer as written.
-    pub(crate) fn mark_written(&mut self, bytes: usize) {
-        self.used = bytes.min(self.buffer.len());
-    }
-
-    /// Whether the datagram has a section of this type. The type must be below 64.
-    pub(crate) const fn has(&self, kind: u8) -> bool {
-        self.has_any(bit_of(kind))
-    }
-
-    /// Whether the datagram has a section of one of these types. Each type has its [bit](bit_of).
-    pub(super) const fn has_any(&self, kinds: u64) -> bool {
-        self.kinds & kinds != 0
-    }
-
-    /// The number of written bytes.
-    pub fn len(&self) -> usize {
-        self.used
-    }
-
-    /// Whether nothing is written.
-    pub fn is_empty(&self) -> bool {
-        self.used == 0
-    }
-
-    /// The number of bytes that still fit into the datagram, or into the open section.
-    pub fn room(&self) -> usize {
-        self.buffer.len() - self.reserved - self.used
-    }
-
-    /// The written bytes.
-    pub fn bytes(&self) -> &[u8] {
-        self.buffer.get(..self.used).unwrap_or_default()
-    }
-
-    /// Replaces written bytes from the position `at` on. Does nothing if `bytes` would reach beyond the last
-    /// written byte.
-    pub(crate) fn patch(&mut self, at: usize, bytes: &[u8]) {
-        let written = self.buffer.get_mut(..self.used).unwrap_or_default();
-        if let Some(place) = written.get_mut(at..).and_then(|from| from.get_mut(..bytes.len())) {
-            place.copy_from_slice(bytes);
-        }
-    }
-
-    /// Appends bytes. Returns `false` and appends nothing if there is no room.
-    pub fn put_bytes(&mut self, bytes: &[u8]) -> bool {
-        self.put_all(|b| b.put(bytes))
-    }
-
-    #[inline]
-    pub(crate) fn put_if_room<const BYTES: usize>(&mut self, bytes: [u8; BYTES]) -> bool {
-        let end = self.buffer.len() - self.reserved;
-        let free = self.buffer.get_mut(self.used..end).and_then(<[u8]>::first_chunk_mut);
-        let Some(place) = free else { return false };
-        *place = bytes;
-        self.used += BYTES;
-        true
-    }
-
-    /// Appends bytes if they fit and `overflows` is not set. Otherwise, appends nothing, and sets `overflows`.
-    #[inline]
+impl Builder<'_> {
     pub(crate) fn put(&mut self, bytes: &[u8]) {
-        let room = if self.overflows { 0 } else { self.room() };
-        match self.buffer.get_mut(self.used..).and_then(|free| free.get_mut(..bytes.len())) {
-            Some(place) if bytes.len() <= room => {
-                place.copy_from_slice(bytes);
-                self.used += bytes.len();
-            }
-            _ => self.overflows = true,
-        }
+        let Ok(()) = postcard::ser_flavors::Flavor::try_extend(self, bytes);
     }
 
-    /// Like [`put`](Self::put), but much faster, because the compiler knows the length.
-    #[inline]
     pub(crate) fn put_array<const BYTES: usize>(&mut self, bytes: [u8; BYTES]) {
-        self.overflows = self.overflows || !self.put_if_room(bytes);
+        self.put(&bytes);
     }
 
     pub(crate) fn put_number(&mut self, number: u64, bytes: usize) {
@@ -389,10 +271,7 @@ impl<'a> Builder<'a> {
     }
 
     pub(crate) fn put_varint(&mut self, value: impl Into<u64>) {
-        match postcard::to_slice::<u64>(&value.into(), &mut [0; 10]) {
-            Ok(varint) => self.put(varint),
-            Err(_) => self.overflows = true,
-        }
+        self.write(&value.into());
     }
 
     pub(crate) fn put_text(&mut self, text: &str) {
@@ -427,73 +306,9 @@ impl<'a> Builder<'a> {
         self.put_address(address);
     }
 
-    /// Appends all values that `parts` writes, or nothing if they do not fit. Returns whether they fit.
     pub(crate) fn put_all(&mut self, parts: impl FnOnce(&mut Self)) -> bool {
-        let before = self.used;
-        let overflowed = core::mem::take(&mut self.overflows);
+        let start = self.len();
         parts(self);
-        let fits = !core::mem::replace(&mut self.overflows, overflowed);
-        if !fits {
-            self.used = before;
-        }
-        fits
-    }
-
-    /// Appends a section with the bytes that `body` writes. Returns `false` and appends nothing if `body` returns
-    /// `false`, or if there is no room. In `body`, [`room`](Self::room) is the space that the section can still use.
-    pub fn section(&mut self, kind: u8, body: impl FnOnce(&mut Self) -> bool) -> bool {
-        let open = self.open_section(kind);
-        let wanted = !self.overflows && body(self);
-        self.close_section(open, wanted)
-    }
-
-    fn open_section(&mut self, kind: u8) -> OpenSection {
-        // A length of 128 or more needs a second byte, which stays reserved until the length is known.
-        let second = usize::from(self.room() > SHORT_SECTION_BYTES);
-        let open = OpenSection { kind, start: self.used, second };
-        self.reserved += second;
-        debug_assert!(!self.overflows, "an earlier value did not fit");
-        self.put(&[kind, 0]);
-        open
-    }
-
-    /// Writes the length of a section. If the length needs a second byte, the body moves by one byte. Removes the
-    /// section if it is not `wanted`, or if a value did not fit.
-    fn close_section(&mut self, open: OpenSection, wanted: bool) -> bool {
-        self.reserved -= open.second;
-        if core::mem::take(&mut self.overflows) || !wanted {
-            self.used = open.start;
-            return false;
-        }
-        let body = open.start + 2;
-        let length = self.used - body;
-        let low = (length & 0x7f) as u8;
-        if length < 128 {
-            self.patch(body - 1, &[low]);
-        } else {
-            debug_assert!(self.room() > 0, "the second byte was reserved");
-            self.used += 1;
-            let mut carried = 0;
-            for byte in self.buffer.get_mut(body..self.used).unwrap_or_default() {
-                carried = core::mem::replace(byte, carried);
-            }
-            self.patch(body - 1, &[low | 0x80, (length >> 7) as u8]);
-        }
-        self.repeats_kind |= self.has(open.kind);
-        self.kinds |= bit_of(open.kind);
-        true
+        self.keep_if_it_fits(start)
     }
 }
-
-/// A section whose length is not known yet.
-struct OpenSection {
-    kind: u8,
-    start: usize,
-    /// 1 if a second byte is reserved for the length, else 0.
-    second: usize,
-}
-
-/// The size of the longest section whose length has one byte.
-const SHORT_SECTION_BYTES: usize = 2 + 127;
-
-const _: () = assert!(MTU_BYTES < 1 << 14, "the length of a section has at most two bytes");

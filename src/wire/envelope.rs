@@ -130,7 +130,6 @@ impl Envelope {
     pub(crate) fn close(&mut self, datagram: &mut Outgoing<'_>, form: Form) -> usize {
         let is_introduction = datagram.is_introduction();
         let Outgoing { to, builder, .. } = datagram;
-        debug_assert!(!builder.repeats_kind, "the receiver would reject this datagram");
         match (&mut self.protection, form) {
             (Protection::Key(sealer), Form::Sealed { key_offset }) => {
                 let (buffer, len) = builder.buffer_and_len();

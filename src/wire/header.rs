@@ -163,6 +163,13 @@ pub fn write_checksum(cluster: &str, builder: &mut Builder<'_>) {
     write_checksum_in(ClusterCrc::of(cluster), builder);
 }
 
+/// Writes the checksum into a whole datagram.
+pub fn set_checksum(cluster: &str, bytes: &mut [u8]) {
+    if let [_, c0, c1, c2, c3, rest @ ..] = bytes {
+        [*c0, *c1, *c2, *c3] = checksum(ClusterCrc::of(cluster), rest).to_le_bytes();
+    }
+}
+
 pub(crate) fn write_checksum_in(cluster: ClusterCrc, builder: &mut Builder<'_>) {
     let checksum = checksum(cluster, builder.bytes().get(FRONT_BYTES..).unwrap_or_default());
     builder.patch(VERSION_BYTES, &checksum.to_le_bytes());

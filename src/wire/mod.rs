@@ -6,6 +6,8 @@
 //! Any datagram may come from an attacker. So `envelope` checks the header and all sections about membership before the
 //! node uses any of them. Each value has only one valid encoding: for example, a varint must be as short as possible.
 
+mod body;
+mod builder;
 pub mod codec;
 mod crc_32c;
 pub(crate) mod envelope;
@@ -21,7 +23,10 @@ mod section;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use codec::{Builder, Flaw, Token};
+pub(crate) use body::fixed;
+pub use body::{Items, decode, take};
+pub use builder::Builder;
+pub use codec::{Flaw, Token};
 pub use crc_32c::crc_32c;
 pub use envelope::{Datagram, Malformed, Transmit};
 pub(crate) use envelope::{Envelope, Form, Outgoing, Received, is_sealed};

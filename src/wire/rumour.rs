@@ -93,7 +93,7 @@ impl Rumour {
     pub fn encode(&self, builder: &mut Builder<'_>) -> bool {
         debug_assert!(self.accuser.is_none() || may_have_accuser(self.state));
         match self.to_common() {
-            Some(common) => builder.put_if_room(common),
+            Some(common) => builder.put_bytes(&common),
             None => self.encode_any(builder),
         }
     }

@@ -1,6 +1,5 @@
 //! Tests of the encoders and decoders. `tests/wire_golden.rs` compares whole datagrams with stored bytes.
 
-mod builder;
 mod codec;
 mod strict;
 

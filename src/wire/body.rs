@@ -1,0 +1,140 @@
+//! Decodes the bodies of sections, which are serde types in the format of [postcard](https://postcard.rs/wire/1.1/).
+//! [`Builder`] encodes them.
+
+use core::convert::Infallible;
+use core::marker::PhantomData;
+
+use postcard::de_flavors::Flavor;
+use postcard::{Deserializer, UnexpectedEnd};
+use serde::ser::SerializeTuple;
+use serde::{Deserialize, Serialize, Serializer};
+
+use super::Builder;
+
+/// Takes a value from the front of `bytes`. `None` if they end too early, or are not the shortest encoding of a value.
+/// The caller checks whether the value makes sense.
+pub fn take<'a, T: Deserialize<'a> + Serialize>(bytes: &mut &'a [u8]) -> Option<T> {
+    let mut deserializer = Deserializer::from_flavor(Input { rest: bytes, is_cut: false });
+    let value = T::deserialize(&mut deserializer).ok()?;
+    let rest = deserializer.finalize().ok()?;
+    if Builder::measure(&value) != bytes.len() - rest.len() {
+        return None;
+    }
+    *bytes = rest;
+    Some(value)
+}
+
+/// Like [`take`], for a value that has to fill all `bytes`.
+pub fn decode<'a, T: Deserialize<'a> + Serialize>(mut bytes: &'a [u8]) -> Option<T> {
+    take(&mut bytes).filter(|_| bytes.is_empty())
+}
+
+/// The only input of postcard in the core. Beyond its end it reads zeros, so a value needs one check, not one per field.
+struct Input<'a> {
+    rest: &'a [u8],
+    is_cut: bool,
+}
+
+impl<'a> Flavor<'a> for Input<'a> {
+    type Remainder = &'a [u8];
+    type PopError = Infallible;
+    type FinalizeError = UnexpectedEnd;
+
+    #[inline]
+    fn pop(&mut self) -> Result<u8, Infallible> {
+        let byte = self.rest.split_off_first();
+        self.is_cut |= byte.is_none();
+        Ok(byte.copied().unwrap_or_default())
+    }
+
+    fn try_take_n(&mut self, count: usize) -> Result<&'a [u8], Infallible> {
+        let bytes = self.rest.split_off(..count);
+        self.is_cut |= bytes.is_none();
+        Ok(bytes.unwrap_or_default())
+    }
+
+    fn finalize(self) -> Result<&'a [u8], UnexpectedEnd> {
+        if self.is_cut { Err(UnexpectedEnd) } else { Ok(self.rest) }
+    }
+}
+
+/// A list without a count, which fills the rest of a body. A sender [pushes](Builder::push) items until there is no
+/// room. The iterator decodes them one by one, and ends at a malformed one.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Items<'a, T>(&'a [u8], PhantomData<T>);
+
+impl<'a, T: Deserialize<'a> + Serialize> Items<'a, T> {
+    /// The items in these bytes.
+    #[must_use]
+    pub const fn new(bytes: &'a [u8]) -> Self {
+        Self(bytes, PhantomData)
+    }
+
+    /// Whether all bytes decode to items that pass this check.
+    pub fn are_all(mut self, is_valid: impl Fn(&T) -> bool) -> bool {
+        self.all(|item| is_valid(&item)) && self.0.is_empty()
+    }
+}
+
+impl<T> Clone for Items<'_, T> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<T> Copy for Items<'_, T> {}
+
+impl<T> Default for Items<'_, T> {
+    fn default() -> Self {
+        Self(&[], PhantomData)
+    }
+}
+
+impl<'a, T: Deserialize<'a> + Serialize> Iterator for Items<'a, T> {
+    type Item = T;
+
+    fn next(&mut self) -> Option<T> {
+        if self.0.is_empty() { None } else { take(&mut self.0) }
+    }
+}
+
+impl<'a, T: Deserialize<'a> + Serialize> Serialize for Items<'a, T> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            return serializer.collect_seq(*self);
+        }
+        serialize_rest(self.0, serializer)
+    }
+}
+
+/// Bytes without their length, at the end of a body.
+pub(super) fn serialize_rest<S: Serializer>(
+    bytes: &[u8],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let mut tuple = serializer.serialize_tuple(bytes.len())?;
+    bytes.iter().try_for_each(|byte| tuple.serialize_element(byte))?;
+    tuple.end()
+}
+
+/// For `#[serde(with = …)]`: a random number, such as an id. It has all its bytes, in little-endian order. People see
+/// it in hexadecimal digits.
+pub(crate) mod fixed {
+    use core::fmt::LowerHex;
+
+    use postcard::fixint::LE;
+    pub(crate) use postcard::fixint::le::deserialize;
+    use serde::{Serialize, Serializer};
+
+    pub(crate) fn serialize<T, S>(number: &T, serializer: S) -> Result<S::Ok, S::Error>
+    where
+        T: Copy + LowerHex,
+        LE<T>: Serialize,
+        S: Serializer,
+    {
+        if serializer.is_human_readable() {
+            return serializer.collect_str(&format_args!("{number:00$x}", 2 * size_of::<T>()));
+        }
+        postcard::fixint::le::serialize(number, serializer)
+    }
+}
