@@ -21,7 +21,7 @@ use super::leader_requests::token_in;
 use super::messages::number_in;
 use super::{METRICS, guest};
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, Verb};
-use crate::services::locks::ConnectionId;
+use crate::services::locks::Ticket;
 use crate::sys::text::cut;
 use Access::{Ask, Change, Message, Monitor, Read, Receive, Release, Take};
 use Answer::{Page, Pages};
@@ -222,7 +222,7 @@ impl<const N: usize> Api<'_, N> {
     pub(super) fn abandon_answer(&mut self, request: &Request<'_>, cursor: Cursor) {
         let Some(endpoint) = Self::find_endpoint(request) else { return };
         match endpoint.access {
-            Take => self.locks.abandon(self.now, ConnectionId::from_number(cursor.at)),
+            Take => self.locks.abandon(self.now, Ticket(cursor.at)),
             Receive => self.abandon_next_message(request, cursor),
             // A change that went on could undo the next one of the same operator.
             Read | Change if matches!(endpoint.path, "/v1/leader" | "/v1/config") => {

@@ -6,10 +6,10 @@ use midge::message::Kind;
 use super::Api;
 use super::answers::MessageWriter;
 use super::arguments::{content_type, read_seconds, read_switch, refuse_with};
-use super::locks::LEAVING;
 use super::messages::TOO_MANY;
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, Values};
 use crate::services::messages::{ANSWER_TIMEOUT, AnswerError, Kinds, Reaction, Received};
+use crate::services::refusal::Refusal;
 use crate::sys::text::{parse_number, parts};
 
 pub(super) const INBOX: &str = "/v1/inbox";
@@ -41,7 +41,9 @@ impl<const N: usize> Api<'_, N> {
         }
         let forever = Instant::FAR_FUTURE.since(self.now);
         let (kinds, wait) = match (read_kinds(request), read_seconds(request, "wait", forever)) {
-            _ if self.node.is_shutting_down() => return refuse_with(reply, content, LEAVING),
+            _ if self.node.is_shutting_down() => {
+                return refuse_with(reply, content, Refusal::LEAVING.into());
+            }
             _ if !reply.may_wait() => return refuse_with(reply, content, TOO_MANY),
             (Some(kinds), Some(wait)) => (kinds, wait),
             (None, _) => {
@@ -53,8 +55,8 @@ impl<const N: usize> Api<'_, N> {
                 return refuse_with(reply, content, (StatusCode::BadRequest, why));
             }
         };
-        self.node.start_messages(&mut self.messages.core);
-        self.messages.start_waiting(self.now, kinds, self.leadership().own_token());
+        let clocks = self.clocks();
+        self.messages.start_waiting(self.node, &clocks, kinds);
         let cursor = Cursor { kind: WAITS, mask: kinds.0, at: (self.now + wait).as_micros() };
         self.resume_next_message(request, cursor, reply)
     }
@@ -70,9 +72,8 @@ impl<const N: usize> Api<'_, N> {
             return self.write_received(cursor.at >> 16, writer, reply);
         }
         let (kinds, until) = (Kinds(cursor.mask), Instant::from_micros(cursor.at));
-        let token = self.leadership().own_token();
         // The last argument, `comes_back`, is `true`: the program answers the message, and then waits for the next one.
-        let next = self.messages.next_request(self.now, kinds, token, true);
+        let next = self.messages.next_request(self.node, &self.clocks(), kinds, true);
         let is_leaving = self.node.is_shutting_down();
         if next.is_none() && self.now < until && !is_leaving {
             return Next::Wait(cursor, until);
@@ -82,7 +83,9 @@ impl<const N: usize> Api<'_, N> {
         self.messages.stop_waiting(self.now, kinds, !is_leaving);
         match next {
             Some(number) => self.write_received(number, MessageWriter::START, reply),
-            None if is_leaving => refuse_with(reply, content_type(request), LEAVING),
+            None if is_leaving => {
+                refuse_with(reply, content_type(request), Refusal::LEAVING.into())
+            }
             None => {
                 reply.begin(StatusCode::NoContent, ContentType::Text);
                 Next::Done

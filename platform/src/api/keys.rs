@@ -8,13 +8,12 @@ use midge::{Address, Instant, Member, State};
 
 use super::Api;
 use super::arguments::{NODE_BYTES, Refusal, content_type, refuse_with};
-use super::locks::LEAVING;
-use super::messages::{TOO_MANY, TOO_MANY_CALLS, number_in, write_end};
+use super::messages::{TOO_MANY, number_in, write_end};
 use super::table::{Row, printable, write_titles};
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer};
 use crate::http::{Values, fill, json, none};
 use crate::services::keys::orders::{
-    Change, EXCLUDED, End, Excluded, Objection, Objections, Question, Report, Wish, ask_all,
+    Change, EXCLUDED, End, Excluded, Objection, Objections, Report, Wish,
 };
 use crate::services::messages::{Outcome, Progress};
 use crate::sys::text::{self, parse_id, parts};
@@ -37,8 +36,6 @@ const TITLES: [(usize, &str); 5] = [
     (IN_USE, "SEALS WITH"),
     (OTHERS, "OTHER KEYS"),
 ];
-
-const NO_KEY: Refusal = (StatusCode::Conflict, "this agent has no key: start it with --key-file");
 
 const WRONG: Refusal = (
     StatusCode::BadRequest,
@@ -84,8 +81,9 @@ impl<const N: usize> Api<'_, N> {
             reply.begin(StatusCode::Ok, list_content(content));
             return Next::Wait(Cursor::default(), self.now);
         }
-        let Ok(number) = ask_all(self.now, self.node, self.messages, &Question::Report) else {
-            return refuse_with(reply, content, TOO_MANY_CALLS);
+        let number = match self.keys.list(self.node, self.now, self.messages) {
+            Ok(number) => number,
+            Err(why) => return self.refuse(reply, content, &why),
         };
         let page = reply.begin(StatusCode::Ok, list_content(content));
         if content == ContentType::Text {
@@ -102,12 +100,8 @@ impl<const N: usize> Api<'_, N> {
 
     /// Whether this agent can ask members about keys.
     fn check_keys(&self, reply: &Reply<'_>) -> Result<(), Refusal> {
-        match () {
-            () if !self.keys.is_on() => Err(NO_KEY),
-            () if self.node.is_shutting_down() => Err(LEAVING),
-            () if !reply.may_wait() => Err(TOO_MANY),
-            () => Ok(()),
-        }
+        self.keys.check(self.node)?;
+        if reply.may_wait() { Ok(()) } else { Err(TOO_MANY) }
     }
 
     /// Writes a line for each member that is away, then one for each answer, until the page is full.
@@ -196,9 +190,8 @@ impl<const N: usize> Api<'_, N> {
     ) -> Next {
         let begun = self.check_keys(reply).and_then(|()| {
             let wish = read_wish(request).ok_or(WRONG)?;
-            let busy = (StatusCode::Busy, "this agent is changing keys already; try again");
             let excluded = self.read_excluded(request)?;
-            self.keys.begin(self.now, wish, excluded).ok_or(busy)
+            Ok(self.keys.begin(self.now, wish, excluded)?)
         });
         match begun {
             Ok(number) => Next::Wait(cursor_of(WAITS, number), Instant::FAR_FUTURE),
@@ -245,11 +238,11 @@ impl<const N: usize> Api<'_, N> {
             let why = "the result is lost; see midge key list";
             return refuse_with(reply, content, (StatusCode::NoAnswer, why));
         };
-        let stored = match change.end() {
-            None => return Next::Wait(cursor, Instant::FAR_FUTURE),
-            Some((End::Done(stored), _)) => stored,
-            Some((end, _)) => {
-                let (status, why) = explain(end);
+        let Some((end, _)) = change.end() else { return Next::Wait(cursor, Instant::FAR_FUTURE) };
+        let stored = match end.result() {
+            Ok(stored) => stored,
+            Err(refusal) => {
+                let (status, why): Refusal = refusal.into();
                 if end == End::Refused {
                     let advice = Advice { api: self, objections: &change.objections };
                     reply.error(status, content, &format_args!("{why}. {advice}"));
@@ -335,27 +328,6 @@ fn read_wish(request: &Request<'_>) -> Option<Wish> {
     let removed = request.argument("remove", removed).ok()?;
     let key = parse_id(used.xor(removed)?).map(Fingerprint)?;
     Some(if used.is_some() { Wish::Use(key) } else { Wish::Remove(key) })
-}
-
-/// The error for a change that has failed.
-fn explain(end: End) -> Refusal {
-    match end {
-        End::Done(_) | End::Refused => (StatusCode::Conflict, "nothing has changed"),
-        End::Unknown => (
-            StatusCode::NotFound,
-            "no member has this key; see midge key list. To add a new key, write it to the key file of each node, and \
-             wait 10 s",
-        ),
-        End::Removed => (
-            StatusCode::Conflict,
-            "this key was removed, and no member accepts it any more; make another one with midge keygen",
-        ),
-        End::Outvoted => (
-            StatusCode::Conflict,
-            "somebody else has changed the keys at the same time; see midge key list",
-        ),
-        End::Busy => TOO_MANY_CALLS,
-    }
 }
 
 /// The name and the address of a member, as text.

@@ -6,13 +6,12 @@ use midge::wire::Token;
 use midge::{Duration, Validity};
 
 use super::arguments::content_type;
-use super::locks::{NO_ANSWER, ReportReason};
-use super::summary::TO_GET_LOCKS;
 use super::table::{Row, printable, write_titles};
 use super::{Api, UNIX};
 use crate::http::{
     ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer, Values, fill, none, show,
 };
+use crate::services::refusal::{Refusal, check_leader};
 
 // Values of `Cursor::kind`.
 /// Nothing of the answer is written yet.
@@ -56,8 +55,8 @@ impl<const N: usize> Api<'_, N> {
             reply.error(StatusCode::Forbidden, content, &why);
             return Next::Done;
         }
-        if self.refuse_without_leader(content, reply) {
-            return Next::Done;
+        if let Err(why) = check_leader(self.node, &self.clocks()) {
+            return self.refuse(reply, content, &why);
         }
         self.resume_list_locks(request, Cursor::default(), reply)
     }
@@ -75,8 +74,7 @@ impl<const N: usize> Api<'_, N> {
             // This node has not asked for the page yet, or no longer has it.
             Overview::Dropped => None,
             Overview::Unanswered if kind == START => {
-                reply.error(StatusCode::Leaderless, content, &NO_ANSWER);
-                return Next::Done;
+                return self.refuse(reply, content, &Refusal::SILENT_LEADER);
             }
             Overview::Unanswered => {
                 Self::end_list(kind, false, content, reply.page());
@@ -246,35 +244,5 @@ impl<const N: usize> Api<'_, N> {
                 Row::begin(page).at(NODE).display(&format_args!("{more} more {what}\n"));
             }
         }
-    }
-
-    /// If no leader can serve locks, answers with the reason and returns `true`.
-    pub(super) fn refuse_without_leader(
-        &self,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) -> bool {
-        self.explain_no_leader("locks", &mut |status, why| reply.error(status, content, why))
-    }
-
-    /// If no leader can serve `task` (`locks` or `messages`), passes the reason to `report` and returns `true`.
-    pub(super) fn explain_no_leader(
-        &self,
-        task: &'static str,
-        report: &mut ReportReason<'_>,
-    ) -> bool {
-        if self.leadership().valid == Validity::No {
-            report(StatusCode::Leaderless, &self.summary());
-            return true;
-        }
-        let leader = self.leadership().leader;
-        let lacks_locks = leader.is_some_and(|leader| self.node.lacks_locks(leader));
-        if lacks_locks {
-            let why = format_args!(
-                "the leader does not support {task}: it is a midge-mini, or has the tag locks=no; {TO_GET_LOCKS}"
-            );
-            report(StatusCode::OldLeader, &why);
-        }
-        lacks_locks
     }
 }

@@ -1,18 +1,17 @@
 //! `/v1/locks/NAME`: clients take, renew and release locks.
 
-use core::fmt;
-
 use midge::limits::{LOCK_NAME_BYTES, LOCK_SLOTS};
-use midge::lock::{self, AcquireError};
-use midge::{Address, Duration, Instant};
+use midge::{Duration, Instant};
 
 use super::Api;
-use super::arguments::{Refusal, content_type, read_seconds, read_switch, refuse_with};
+use super::arguments::{content_type, read_seconds, read_switch, refuse_with};
 use super::messages::TOO_MANY;
 use crate::http::{
-    ContentType, Cursor, Next, Reply, Request, StatusCode, Topic, Values, fill_form,
+    ContentType, Cursor, Next, Reply, Request, SLOTS, StatusCode, Topic, Values, fill_form,
 };
-use crate::services::locks::{ConnectionId, REQUEST_BYTES, State, Wanted};
+use crate::services::locks::{
+    Holding, Progress, REQUEST_BYTES, Ticket, WAITERS, WRONG_NAME, WRONG_SLOTS, Wanted,
+};
 use crate::sys::text::{parse_number, parts};
 
 /// A lock that a client holds, as text and as JSON. [`Values`] explains the placeholders.
@@ -28,14 +27,8 @@ const RELEASED: &str = "$b\n|{\"name\":$a,\"token\":#a,\"released\":?b}\n";
 /// The last line of the answer to a request with `hold=1`. It says why the connection no longer holds the lock.
 const END: &str = "$a\n|{\"error\":$a,\"code\":$b}\n";
 
-const LOST: Refusal = (StatusCode::Lost, "this node has lost the lock");
-pub(super) const LEAVING: Refusal = (StatusCode::NotReady, "leaving");
-const REPEATED: Refusal = (StatusCode::Conflict, "another connection has repeated this request");
-const DELAYED: Refusal =
-    (StatusCode::Leaderless, "the leader is new, and grants no locks for up to 5 s");
+const _: () = assert!(SLOTS <= WAITERS, "each slot of the server may wait for a lock");
 
-pub(crate) const WRONG_NAME: &str =
-    "the name of a lock has 1 to 64 bytes, and no control characters";
 const WRONG_TOKEN: &str = "give the token of the lock: ?token=N";
 
 /// A [`Cursor::kind`]: the client waits for the lock.
@@ -47,24 +40,6 @@ const HOLDS: u8 = 1;
 const TTL: Duration = Duration::from_secs(10);
 const SHORTEST_TTL: Duration = Duration::from_millis(100);
 const LONGEST_TTL: Duration = Duration::from_secs(3_600);
-
-/// How far a request for a lock has come.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Progress {
-    Held,
-    /// The request waits until this instant at most.
-    Waits(Instant),
-    /// The address of the holder; [`Address::NONE`] if it is not known.
-    HeldBy(Address),
-    /// No leader can grant the lock.
-    NoLeader,
-    Refused(Refusal),
-}
-
-pub(super) const NO_ANSWER: &str = "the leader has not answered";
-
-/// Receives the reason why a request fails.
-pub(crate) type ReportReason<'a> = dyn FnMut(StatusCode, &dyn fmt::Display) + 'a;
 
 /// Space to decode the name of a lock and an argument.
 type Space = ([u8; LOCK_NAME_BYTES], [u8; REQUEST_BYTES]);
@@ -78,31 +53,19 @@ impl<const N: usize> Api<'_, N> {
         reply: &mut Reply<'_>,
     ) -> Next {
         let mut space = SPACE;
-        let taken = match read_wanted(request, &mut space) {
-            Err(why) => Err((StatusCode::BadRequest, why)),
-            Ok(_) if self.node.is_shutting_down() => Err(LEAVING),
-            Ok(wanted) if !reply.may_wait() && !wanted.is_short() => Err(TOO_MANY),
-            Ok(wanted) => self.ask_for_lock(&wanted),
+        let wanted = match read_wanted(request, &mut space) {
+            Ok(wanted) => Wanted { waiter: Some(reply.slot().0), ..wanted },
+            Err(why) => return refuse_with(reply, content, (StatusCode::BadRequest, why)),
         };
-        match taken {
-            Ok(connection) => {
-                self.locks.set_slot(connection, reply.slot());
-                self.follow_lock(connection, content, reply)
-            }
-            Err(refusal) => refuse_with(reply, content, refusal),
+        // A short request needs its connection only until the leader has answered.
+        let is_short = wanted.wait == Duration::ZERO && wanted.ttl.is_some();
+        if !reply.may_wait() && !is_short {
+            return refuse_with(reply, content, TOO_MANY);
         }
-    }
-
-    /// Requests a lock. After that, [`lock_progress`](Self::lock_progress) says what has become of the request.
-    pub(crate) fn ask_for_lock(&mut self, wanted: &Wanted<'_>) -> Result<ConnectionId, Refusal> {
-        self.locks.take(self.now, wanted).map_err(|error| match error {
-            AcquireError::Name => (StatusCode::BadRequest, WRONG_NAME),
-            AcquireError::Slots => (StatusCode::BadRequest, "slots is a number from 1 to 1024"),
-            AcquireError::Full => (
-                StatusCode::Full,
-                "the clients of this agent are at their limit of 1024 locks and waiters",
-            ),
-        })
+        match self.locks.take(self.node, self.now, &wanted) {
+            Ok(ticket) => self.follow_lock(ticket, request, reply),
+            Err(why) => self.refuse(reply, content, &why),
+        }
     }
 
     pub(super) fn resume_take_lock(
@@ -111,143 +74,52 @@ impl<const N: usize> Api<'_, N> {
         cursor: Cursor,
         reply: &mut Reply<'_>,
     ) -> Next {
-        let (content, connection) = (content_type(request), ConnectionId::from_number(cursor.at));
         reply.wait_for(Topic::Own);
         if cursor.kind == WAITS {
             // A client without the token cannot release the lock. If the client goes away before it has the token,
             // `abandon_answer` gets this cursor, and releases the lock.
             reply.set_cursor_if_unsent(cursor);
-            return self.follow_lock(connection, content, reply);
+            return self.follow_lock(Ticket(cursor.at), request, reply);
         }
-        let (status, why) = match self.locks.time_left(&self.clocks(), connection) {
-            Some(_) if self.locks.is_repeated(connection) => REPEATED,
-            Some(_) => return Next::Wait(cursor, Instant::FAR_FUTURE),
-            None => LOST,
+        let Err(why) = self.locks.held(&self.clocks(), Ticket(cursor.at)) else {
+            return Next::Wait(cursor, Instant::FAR_FUTURE);
         };
-        self.locks.abandon(self.now, connection);
-        let values = Values { texts: &[why, status.code()], ..Values::NONE };
-        fill_form(reply.page(), content != ContentType::Text, END, &values);
+        let texts = &[why.text(), StatusCode::from(why.cause).code()];
+        let in_json = content_type(request) != ContentType::Text;
+        fill_form(reply.page(), in_json, END, &Values { texts, ..Values::NONE });
         Next::Done
     }
 
     /// Answers as soon as the request no longer waits.
     fn follow_lock(
         &mut self,
-        connection: ConnectionId,
-        content: ContentType,
+        ticket: Ticket,
+        request: &Request<'_>,
         reply: &mut Reply<'_>,
     ) -> Next {
-        match self.lock_progress(connection) {
-            Progress::Held => self.write_new_lock(connection, content, reply),
-            Progress::Waits(until) => {
-                // A request that does not wait for the lock also ends when the node loses its leader.
-                let tries_once = self.locks.client(connection).is_some_and(|it| it.tries_once);
+        let (content, cursor) =
+            (content_type(request), |kind| Cursor { kind, mask: 0, at: ticket.0 });
+        match self.locks.follow(self.node, &self.clocks(), ticket) {
+            Ok(Progress::Waits { until, tries_once }) => {
                 reply.wait_for(if tries_once { Topic::Changes } else { Topic::Own });
-                let cursor = Cursor { kind: WAITS, mask: 0, at: connection.to_number() };
-                Next::Wait(cursor, until)
+                Next::Wait(cursor(WAITS), until)
             }
-            progress => {
-                self.locks.abandon(self.now, connection);
-                self.explain_progress(progress, &mut |status, why| {
-                    reply.error(status, content, why);
-                });
-                Next::Done
+            Ok(Progress::Held(held)) => {
+                let mut space = [0; LOCK_NAME_BYTES];
+                write_lock(
+                    read_name(request, &mut space).unwrap_or_default(),
+                    &held,
+                    content,
+                    reply,
+                );
+                if held.has_ttl {
+                    return Next::Done;
+                }
+                reply.wait_for(Topic::Own);
+                Next::Wait(cursor(HOLDS), Instant::FAR_FUTURE)
             }
+            Err(why) => self.refuse(reply, content, &why),
         }
-    }
-
-    pub(crate) fn lock_progress(&self, connection: ConnectionId) -> Progress {
-        let client = self.locks.client(connection);
-        let is_late = client.is_none_or(|client| self.now >= client.until);
-        let tries_once = client.is_some_and(|client| client.tries_once);
-        Progress::Refused(match client.map(|client| client.state) {
-            // When an agent shuts down, it drops the requests that wait.
-            None if self.node.is_shutting_down() => LEAVING,
-            None => LOST,
-            Some(_) if self.locks.is_repeated(connection) => REPEATED,
-            Some(State::Held) => return Progress::Held,
-            Some(State::Refused(lock::Refusal::Full)) => {
-                (StatusCode::Full, "the leader has no room for another lock or another request")
-            }
-            Some(State::Refused(lock::Refusal::OtherSlots)) => {
-                (StatusCode::Conflict, "the present holders use another number of slots")
-            }
-            Some(State::Refused(lock::Refusal::Delayed)) => DELAYED,
-            Some(State::Delayed) if tries_once || is_late => DELAYED,
-            Some(State::Refused(lock::Refusal::Held(holder))) => return Progress::HeldBy(holder),
-            Some(State::Queued(holder)) if tries_once || is_late => {
-                return Progress::HeldBy(holder);
-            }
-            Some(State::Asking)
-                if (tries_once || is_late) && self.explain_no_leader("locks", &mut |_, _| {}) =>
-            {
-                return Progress::NoLeader;
-            }
-            Some(State::Asking) if is_late => (StatusCode::Leaderless, NO_ANSWER),
-            Some(State::Asking | State::Delayed | State::Queued(_)) => {
-                return Progress::Waits(client.map_or(self.now, |client| client.until));
-            }
-        })
-    }
-
-    /// Hands `report` the reason why a client does not get its lock.
-    pub(crate) fn explain_progress(&self, progress: Progress, report: &mut ReportReason<'_>) {
-        match progress {
-            Progress::Held | Progress::Waits(_) => {}
-            Progress::HeldBy(holder) if holder == Address::NONE => {
-                report(StatusCode::Held, &"the lock is held");
-            }
-            Progress::HeldBy(holder) => {
-                let name = self.node.member(holder).map_or("", |member| member.name);
-                let comma = if name.is_empty() { "" } else { ", " };
-                let why = format_args!("the lock is held by {name}{comma}{holder}");
-                report(StatusCode::Held, &why);
-            }
-            Progress::NoLeader => {
-                self.explain_no_leader("locks", report);
-            }
-            Progress::Refused((status, why)) => report(status, &why),
-        }
-    }
-
-    fn write_new_lock(
-        &mut self,
-        connection: ConnectionId,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let ends_with_connection =
-            self.locks.client(connection).is_some_and(|client| client.ttl.is_none());
-        let is_held = self.write_lock(connection, content, reply);
-        if !is_held {
-            self.locks.abandon(self.now, connection);
-        }
-        if is_held && ends_with_connection {
-            reply.wait_for(Topic::Own);
-            let cursor = Cursor { kind: HOLDS, mask: 0, at: connection.to_number() };
-            return Next::Wait(cursor, Instant::FAR_FUTURE);
-        }
-        Next::Done
-    }
-
-    /// Writes the lock, and for how long the client certainly still holds it. If the lock is lost, writes an error and
-    /// returns `false`.
-    fn write_lock(
-        &mut self,
-        connection: ConnectionId,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) -> bool {
-        let left = self.locks.time_left(&self.clocks(), connection);
-        let (Some(left), Some(client)) = (left, self.locks.client(connection)) else {
-            let (status, why) = LOST;
-            reply.error(status, content, &why);
-            return false;
-        };
-        let numbers = &[client.slots.into(), client.token, left.as_millis()];
-        let values = Values { numbers, texts: &[&client.name], ..Values::NONE };
-        reply.answer(StatusCode::Ok, content, HELD, &values);
-        true
     }
 
     /// Answers whether a client of this agent still holds the lock with the given token.
@@ -282,15 +154,9 @@ impl<const N: usize> Api<'_, N> {
             Ok(given) => given,
             Err(why) => return reply.error(StatusCode::BadRequest, content, &why),
         };
-        match self.locks.holder(self.now, name, token, renews) {
-            Some(connection) => {
-                self.write_lock(connection, content, reply);
-            }
-            None => reply.error(
-                StatusCode::Lost,
-                content,
-                &"no client of this agent holds the lock with this token: it was lost or released",
-            ),
+        match self.locks.check(&self.clocks(), name, token, renews) {
+            Ok(held) => write_lock(name, &held, content, reply),
+            Err(why) => _ = self.refuse(reply, content, &why),
         }
     }
 
@@ -315,6 +181,16 @@ impl<const N: usize> Api<'_, N> {
         let (numbers, texts) = (&[token, was_held.into()], &[name, words]);
         reply.answer(StatusCode::Ok, content, RELEASED, &Values { numbers, texts, ..Values::NONE });
     }
+}
+
+fn write_lock(name: &str, held: &Holding, content: ContentType, reply: &mut Reply<'_>) {
+    let numbers = &[held.slots.into(), held.token, held.left.as_millis()];
+    reply.answer(
+        StatusCode::Ok,
+        content,
+        HELD,
+        &Values { numbers, texts: &[name], ..Values::NONE },
+    );
 }
 
 /// The name of the lock in the path.
@@ -348,8 +224,9 @@ fn read_wanted<'s>(
         read_seconds(request, "ttl", TTL).filter(|t| (SHORTEST_TTL..=LONGEST_TTL).contains(t));
     let ttl = ttl.ok_or("ttl is a number of seconds from 0.1 to 3600")?;
     Ok(Wanted {
-        slots: slots.ok_or("slots is a number from 1 to 1024")? as u16,
+        slots: slots.ok_or(WRONG_SLOTS)? as u16,
         wait: wait.ok_or("wait is a number of seconds such as 30 or 0.5, at most a year")?,
+        waiter: None,
         ttl: (!holds).then_some(ttl),
         name: read_name(request, &mut space.0)?,
         request: request

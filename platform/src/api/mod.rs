@@ -41,6 +41,7 @@ mod locks;
 mod members;
 mod messages;
 mod recover;
+mod refusal;
 mod settings;
 mod stats;
 mod status;
@@ -63,8 +64,6 @@ use crate::services::tags::Holds;
 pub use clock::TrueTime;
 pub(crate) use config::CONSTANTS;
 pub(crate) use leave::KEPT_VOTE;
-pub(crate) use locks::{Progress, WRONG_NAME};
-pub(crate) use messages::explain_failure;
 pub(crate) use stats::Figure;
 pub use stats::{Counters, Hooks as HookStats, LoopStats, SyncStats};
 pub use summary::VotingStatus;
@@ -91,9 +90,9 @@ pub struct Api<'a, const N: usize> {
     /// The addresses and names that the node joins through.
     pub seeds: &'a mut Seeds,
     /// The locks of the agent's clients.
-    pub locks: &'a mut Locks,
+    pub(crate) locks: &'a mut Locks,
     /// The messages of the agent's clients.
-    pub messages: &'a mut Messages,
+    pub(crate) messages: &'a mut Messages,
     /// The tags that clients hold.
     pub holds: &'a mut Holds,
     /// The encryption keys of this node, as operators have chosen them.

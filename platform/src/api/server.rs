@@ -6,7 +6,7 @@ use midge::{Address, Duration, Instant};
 use crate::api::events::Events;
 use crate::api::socket::{self, ApiListener};
 use crate::api::{About, Api, Counters};
-use crate::http::{BindError, Buffers, LISTENERS, Server, Slots, Topic};
+use crate::http::{BindError, Buffers, LISTENERS, Server, Topic};
 use crate::runtime::{API, CAPACITY, StartError, descriptors, fill_random, log_lines};
 use crate::services::tags::Holds;
 use crate::sys::logger::say;
@@ -97,8 +97,8 @@ impl<'m> ApiServer<'m> {
         self.has_work = true;
     }
 
-    pub(crate) fn wake_slots(&mut self, slots: &Slots) {
-        self.server.wake_slots(slots);
+    pub(crate) fn wake_slot(&mut self, slot: u16) {
+        self.server.wake_slot(slot);
         self.has_work = true;
     }
 

@@ -239,8 +239,8 @@ impl Cluster {
     }
 
     fn run_messages(&mut self, at: usize) {
-        let leadership = self.nodes[at].leader(self.now, None);
-        self.messages[at].run(self.now, leadership.own_token());
+        self.messages[at]
+            .run(&self.nodes[at], &midge::council::Now { mono: self.now, window: None });
     }
 
     /// A server with a cluster whose nodes know each other.

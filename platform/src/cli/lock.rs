@@ -7,7 +7,7 @@ use super::client::{REQUEST_BYTES, show, start_request};
 use super::leased_command::{LeasedCommand, Purpose};
 use super::lock_lease::Lock;
 use super::options::Options;
-use crate::api::WRONG_NAME;
+use crate::services::locks::WRONG_NAME;
 use crate::sys::text::parse_number;
 
 pub(super) fn lock(options: &Options) -> Result<(), Failure> {

@@ -8,10 +8,10 @@ use super::error::MessageError;
 use super::handler::{Message, Reacted};
 use super::request::{Call, MemberAnswer, Stage, Wanted};
 use super::shared::State;
-use crate::api::{Api, explain_failure};
-use crate::http::StatusCode;
+use crate::api::Api;
 use crate::runtime::CAPACITY;
 use crate::services::messages::{AnswerError, Kinds, Outcome, Progress, Received};
+use crate::services::refusal::{Cause, Refusal};
 
 const KINDS: [(Kind, Kinds); 2] = [(Kind::Send, Kinds::SEND), (Kind::Broadcast, Kinds::BROADCAST)];
 
@@ -27,7 +27,7 @@ pub(super) struct Listening([bool; 2]);
 impl Listening {
     /// Gives messages to the handlers of the program. Returns whether there was a message or a new handler.
     pub(super) fn give_messages(&mut self, api: &mut Api<'_, CAPACITY>, state: &mut State) -> bool {
-        let token = api.leadership().own_token();
+        let now = api.clocks();
         let mut has_changed = false;
         for (kind, kinds) in KINDS {
             let handler = &mut state.handlers[kind as usize];
@@ -40,13 +40,11 @@ impl Listening {
                 }
                 continue;
             }
-            // A repeated call changes nothing, unless the node has got a new address.
-            api.node.start_messages(&mut api.messages.core);
             if !before {
-                api.messages.start_waiting(api.now, kinds, token);
+                api.messages.start_waiting(api.node, &now, kinds);
             }
             while handler.has_room()
-                && let Some(number) = api.messages.next_request(api.now, kinds, token, COMES_BACK)
+                && let Some(number) = api.messages.next_request(api.node, &now, kinds, COMES_BACK)
             {
                 let Some(Received { from, token, body, .. }) = api.messages.received(number) else {
                     continue;
@@ -111,7 +109,7 @@ fn follow_call(api: &mut Api<'_, CAPACITY>, call: &mut Call) -> bool {
                         continue;
                     }
                     Progress::Over => true,
-                    Progress::TooSlow | Progress::Lost => false,
+                    Progress::Cut(_) => false,
                 };
                 api.messages.end_call(api.now, number);
                 call.stage = if is_complete { Stage::Complete } else { Stage::Incomplete };
@@ -127,27 +125,12 @@ fn follow_call(api: &mut Api<'_, CAPACITY>, call: &mut Call) -> bool {
 }
 
 fn start(api: &mut Api<'_, CAPACITY>, wanted: &Wanted) -> Stage {
-    if api.node.is_shutting_down() {
-        return Stage::Refused(MessageError::Ended);
-    }
-    let timeout = wanted.timeout();
+    let (body, timeout) = (&wanted.body, wanted.timeout());
     let called = match &wanted.tags {
-        Some(tags) => api.broadcast_message(tags, &wanted.body, timeout),
-        None => {
-            let mut error = None;
-            api.explain_no_council(&mut |status, why| {
-                error = Some(refusal(status, why.to_string()))
-            });
-            if let Some(error) = error {
-                return Stage::Refused(error);
-            }
-            api.send_message(&wanted.body, timeout)
-        }
+        Some(tags) => api.messages.broadcast(api.node, api.now, tags, body, timeout),
+        None => api.messages.send(api.node, api.now, api.about.started, body, timeout),
     };
-    match called {
-        Ok(number) => Stage::Open(number),
-        Err((status, why)) => Stage::Refused(refusal(status, why.into())),
-    }
+    called.map_or_else(|why| Stage::Refused(refusal(api, &why)), Stage::Open)
 }
 
 fn read(api: &Api<'_, CAPACITY>, outcome: Outcome<'_>, is_to_leader: bool) -> MemberAnswer {
@@ -160,30 +143,25 @@ fn read(api: &Api<'_, CAPACITY>, outcome: Outcome<'_>, is_to_leader: bool) -> Me
             Ok(body.to_vec())
         }
         Err(failure) if is_to_leader => {
-            let mut error = MessageError::Ended;
-            api.explain_silent_leader(failure, &mut |status, why| {
-                error = refusal(status, why.to_string());
-            });
-            Err(error)
+            Err(refusal(api, &Refusal::of_leader(api.node, &api.clocks(), failure)))
         }
-        Err(failure) => {
-            let (status, why) = explain_failure(failure);
-            Err(refusal(status, why.into()))
-        }
+        Err(failure) => Err(refusal(api, &failure.into())),
     };
     MemberAnswer { from: from.into(), name: name.into(), result, token }
 }
 
-fn refusal(status: StatusCode, text: String) -> MessageError {
-    match status {
-        StatusCode::NoAnswer => MessageError::Lost(text),
-        StatusCode::Unreachable => MessageError::Unreachable(text),
-        StatusCode::Busy | StatusCode::ReceiverBusy => MessageError::Busy(text),
-        StatusCode::NoProgram => MessageError::NoHandler(text),
-        StatusCode::TooOld | StatusCode::OldLeader => MessageError::TooOld(text),
-        StatusCode::ProgramFailed => MessageError::HandlerFailed(text),
-        StatusCode::BadRequest | StatusCode::BodyTooLarge => MessageError::Invalid(text),
-        StatusCode::NotFound => MessageError::NoMember(text),
+fn refusal(api: &Api<'_, CAPACITY>, why: &Refusal) -> MessageError {
+    let text = api.explain(why);
+    match why.cause {
+        Cause::Leaving => MessageError::Ended,
+        Cause::NoAnswer => MessageError::Lost(text),
+        Cause::Unreachable => MessageError::Unreachable(text),
+        Cause::Busy | Cause::ReceiverBusy => MessageError::Busy(text),
+        Cause::NoProgram => MessageError::NoHandler(text),
+        Cause::TooOld | Cause::OldLeader => MessageError::TooOld(text),
+        Cause::ProgramFailed => MessageError::HandlerFailed(text),
+        Cause::Invalid | Cause::TooLong => MessageError::Invalid(text),
+        Cause::NotFound => MessageError::NoMember(text),
         _ => MessageError::NoLeader(text),
     }
 }

@@ -14,12 +14,12 @@ use super::loop_messages::{Listening, follow_calls, send_reactions};
 use super::member::{Event, Member};
 use super::shared::{Certainty, Ending, LockState, Shared, State};
 use super::thread::start_helper;
+use crate::api::Api;
 use crate::api::events::{EventRecord, Events, Kind};
-use crate::api::{Api, Progress};
 use crate::clock::monotonic::now_and_slept;
-use crate::http::StatusCode;
 use crate::runtime::{CAPACITY, ClaimAnswers, Embedder};
-use crate::services::locks::{ConnectionId, Wanted};
+use crate::services::locks::{Progress, Ticket, Wanted};
+use crate::services::refusal::{self, Cause};
 use crate::services::tags::Refusal;
 use crate::sys::helper;
 use crate::sys::logger::say;
@@ -228,50 +228,37 @@ impl LoopSide {
         lock: &mut LockState,
     ) -> Option<LockState> {
         match lock {
-            LockState::Wanted { .. } if api.node.is_shutting_down() => {
-                Some(LockState::Refused(LockError::Ended))
-            }
             LockState::Wanted { name, slots, wait } => {
-                let wanted = Wanted { name, slots: *slots, request: "", wait: *wait, ttl: None };
-                match api.ask_for_lock(&wanted) {
+                let wanted = Wanted {
+                    name,
+                    slots: *slots,
+                    request: "",
+                    wait: *wait,
+                    ttl: None,
+                    waiter: None,
+                };
+                match api.locks.take(api.node, api.now, &wanted) {
                     Ok(connection) => {
                         // `serve` is due again at once, to find out how long this request may wait.
                         self.due = self.due.min(api.now);
                         Some(LockState::Asked(connection))
                     }
-                    Err((status, why)) => Some(LockState::Refused(refusal(status, why.into()))),
+                    Err(why) => Some(LockState::Refused(refusal(api, &why))),
                 }
             }
-            LockState::Asked(connection) => {
-                let connection = *connection;
-                let error = match api.lock_progress(connection) {
-                    Progress::Held => {
-                        return Some(match self.watch_lock(api, connection) {
-                            Some(held) => LockState::Held(connection, held),
-                            None => {
-                                api.locks.abandon(api.now, connection);
-                                LockState::Lost
-                            }
-                        });
-                    }
-                    Progress::Waits(until) => {
-                        self.due = self.due.min(until);
-                        return None;
-                    }
-                    progress => {
-                        let mut error = LockError::Ended;
-                        api.explain_progress(progress, &mut |status, why| {
-                            error = refusal(status, why.to_string());
-                        });
-                        error
-                    }
-                };
-                api.locks.abandon(api.now, connection);
-                Some(LockState::Refused(error))
-            }
-            LockState::Held(connection, held) => {
-                let Some(renewed) = self.watch_lock(api, *connection) else {
-                    api.locks.abandon(api.now, *connection);
+            LockState::Asked(ticket) => match api.locks.follow(api.node, &api.clocks(), *ticket) {
+                Ok(Progress::Held(_)) => {
+                    let held = self.watch_lock(api, *ticket);
+                    Some(held.map_or(LockState::Lost, |held| LockState::Held(*ticket, held)))
+                }
+                Ok(Progress::Waits { until, .. }) => {
+                    self.due = self.due.min(until);
+                    None
+                }
+                Err(why) => Some(LockState::Refused(refusal(api, &why))),
+            },
+            LockState::Held(ticket, held) => {
+                let Some(renewed) = self.watch_lock(api, *ticket) else {
                     return Some(LockState::Lost);
                 };
                 // The program still holds the lock, so no waiting thread has to wake.
@@ -289,15 +276,11 @@ impl LoopSide {
     }
 
     /// For how long the program certainly holds the lock of this connection; `None` if the lock is lost.
-    fn watch_lock(
-        &mut self,
-        api: &mut Api<'_, CAPACITY>,
-        connection: ConnectionId,
-    ) -> Option<Certainty> {
+    fn watch_lock(&mut self, api: &mut Api<'_, CAPACITY>, connection: Ticket) -> Option<Certainty> {
         let (now, slept_ns) = now_and_slept();
         api.read_clocks();
-        let left = api.locks.time_left(&api.clocks(), connection)?;
-        let token = api.locks.client(connection)?.token;
+        let held = api.locks.held(&api.clocks(), connection).ok()?;
+        let (token, left) = (held.token, held.left);
         self.due = self.due.min(now + left.min(LOCK_INTERVAL));
         Some(Certainty { token, until: now + left, slept_ns })
     }
@@ -393,12 +376,13 @@ fn add_event(events: &Events, record: &EventRecord, state: &mut State) {
     }
 }
 
-fn refusal(status: StatusCode, text: String) -> LockError {
-    match status {
-        StatusCode::Held => LockError::Held(text),
-        StatusCode::Full | StatusCode::Busy => LockError::Full(text),
-        StatusCode::BadRequest | StatusCode::Conflict => LockError::Invalid(text),
-        StatusCode::NotReady => LockError::Ended,
+fn refusal(api: &Api<'_, CAPACITY>, why: &refusal::Refusal) -> LockError {
+    let text = api.explain(why);
+    match why.cause {
+        Cause::Held => LockError::Held(text),
+        Cause::Full | Cause::Busy => LockError::Full(text),
+        Cause::Invalid | Cause::Conflict => LockError::Invalid(text),
+        Cause::Leaving => LockError::Ended,
         _ => LockError::NoLeader(text),
     }
 }

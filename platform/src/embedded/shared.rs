@@ -17,7 +17,7 @@ use super::member::{Event, Member};
 use super::numbered::Numbered;
 use super::request::Call;
 use crate::clock::monotonic::now_and_slept;
-use crate::services::locks::ConnectionId;
+use crate::services::locks::Ticket;
 use crate::services::tags::Holds;
 
 /// How many events are kept for readers. A reader that is further behind gets `Event::Lagged`.
@@ -94,12 +94,12 @@ pub(super) enum LockState {
         wait: midge::Duration,
     },
     /// The loop has asked for the lock.
-    Asked(ConnectionId),
-    Held(ConnectionId, Certainty),
+    Asked(Ticket),
+    Held(Ticket, Certainty),
     Refused(LockError),
     Lost,
     /// The program has dropped the lock, and the loop still has to release it.
-    Released(Option<ConnectionId>),
+    Released(Option<Ticket>),
 }
 
 #[derive(Clone, Copy, Debug)]

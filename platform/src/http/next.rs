@@ -39,7 +39,7 @@ pub enum Topic {
     Changes,
     /// New entries of a feed.
     Feed,
-    /// News for this answer alone: see [`Server::wake_slots`](super::Server::wake_slots).
+    /// News for this answer alone: see [`Server::wake_slot`](super::Server::wake_slot).
     Own,
 }
 

@@ -10,7 +10,7 @@ use super::buffers::{Buffers, SHARE};
 use super::connection::{Connection, Rank, Turn};
 use super::listener::Listener;
 use super::next::Topic;
-use super::slots::{Slot, Slots};
+use super::slots::Slot;
 use super::stats::Stats;
 use super::transport::Step;
 use super::{GUESTS, GUESTS_WAITING, LISTENERS, SERVED, SLOTS, WAITING};
@@ -158,10 +158,10 @@ impl<'b, L: Listener> Server<'b, L> {
         woken.add_all(&topics[topic as usize]);
     }
 
-    /// Like [`wake`](Self::wake), for the answers in these slots.
-    pub fn wake_slots(&mut self, slots: &Slots) {
-        self.memory.ready.add_all(slots);
-        self.memory.woken.add_all(slots);
+    /// Like [`wake`](Self::wake), for the answer in this slot.
+    pub fn wake_slot(&mut self, slot: u16) {
+        self.memory.ready.set(slot.into(), true);
+        self.memory.woken.set(slot.into(), true);
     }
 
     /// Gives a short turn to some of the connections that are ready, and accepts connections. Returns `true` if there

@@ -7,9 +7,9 @@ use super::SLOTS;
 const GROUP: usize = u64::BITS as usize;
 const GROUPS: usize = SLOTS.div_ceil(GROUP);
 
-/// Names a connection for [`Server::wake_slots`](super::Server::wake_slots). A later connection may get the same slot.
+/// Names a connection for [`Server::wake_slot`](super::Server::wake_slot). A later connection may get the same slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Slot(pub(super) u16);
+pub struct Slot(pub(crate) u16);
 
 /// A set of slots.
 #[derive(Clone, Debug)]
@@ -18,11 +18,6 @@ pub struct Slots([u64; GROUPS]);
 impl Slots {
     /// No slot.
     pub const NONE: Self = Self([0; _]);
-
-    /// Adds a slot.
-    pub fn add(&mut self, slot: Slot) {
-        self.set(slot.0.into(), true);
-    }
 
     /// Returns whether the slot was in the set before.
     pub(super) fn set(&mut self, slot: usize, is_in: bool) -> bool {

@@ -513,18 +513,16 @@ impl<E: Embedder> Driver<'_, E> {
         }
         self.report_events();
         while self.locks.run(now) {
-            self.api.wake_slots(&self.locks.take_changed());
+            while let Some(slot) = self.locks.poll_waiter() {
+                self.api.wake_slot(slot);
+            }
             self.report_events();
         }
         if self.locks.core.has_new_overview() {
             self.api.wake_topic(Topic::Changes);
         }
-        let leadership = if self.messages.was_used_by_programs() {
-            self.node.leader(now, self.clock.time.window()).own_token()
-        } else {
-            None
-        };
-        if self.messages.run(now, leadership) {
+        let clocks = Now { mono: now, window: self.clock.time.window() };
+        if self.messages.run(self.node, &clocks) {
             self.api.wake_topic(Topic::Changes);
         }
         let directory = self.joining.state_dir().map(|(_, directory, _)| directory);

@@ -1,15 +1,18 @@
-//! The locks of this agent's clients. The core (the crate `midge`) gets and renews them. This module knows which client
-//! has which lock, and gives back the locks of clients that are gone.
+//! The locks of this agent's clients. The core gets and renews them. This service knows which client has which lock,
+//! and gives back the locks of clients that are gone.
+//!
+//! A door calls [`Locks::take`], and then [`Locks::follow`] whenever the request has changed or its time is over. It
+//! calls [`Locks::abandon`] when its client goes away.
 
 use core::mem;
 
 use heapless::{Deque, String, Vec};
 use midge::council::Now;
 use midge::limits::LOCK_NAME_BYTES;
-use midge::lock::{self, AcquireError, LockEvent, LockId, Refusal};
-use midge::{Address, Duration, Instant};
+use midge::lock::{self, AcquireError, LockEvent, LockId};
+use midge::{Address, Duration, Instant, Node};
 
-use crate::http::{Slot, Slots};
+use super::refusal::{Cause, Refusal, check_leader, check_running};
 use crate::sys::os;
 
 /// While this node leads, it has room for this many leases and waiting requests of the whole cluster. Tests have less
@@ -17,109 +20,85 @@ use crate::sys::os;
 pub(crate) const TABLE: usize = if cfg!(test) { 200 } else { 10_000 };
 
 /// The most locks that the clients of one agent can hold or wait for at the same time.
-pub const OWN: usize = if cfg!(test) { 100 } else { 1_024 };
+pub(crate) const OWN: usize = if cfg!(test) { 100 } else { 1_024 };
+
+/// How many different values [`Wanted::waiter`] may have.
+pub(crate) const WAITERS: usize = 4_096;
 
 /// The core also has requests that no client has any more, until the leader has confirmed their release.
 pub(crate) type Core = lock::Locks<TABLE, { OWN + OWN / 16 }>;
 
-/// The longest value of the argument `request`, in bytes. By this text, the agent recognises a repeated request.
-pub const REQUEST_BYTES: usize = 64;
+/// The longest [`Wanted::request`], in bytes.
+pub(crate) const REQUEST_BYTES: usize = 64;
 
-/// How long a request with `wait=0` waits for the leader's answer. Such a request does not wait for the lock itself.
+/// How long a request that only tries waits for the leader's answer.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The arguments of a request for a lock.
+/// The most grants and releases that are reported in a second. More could replace all other events, and fill the log.
+const REPORTS_A_SECOND: u32 = 20;
+
+/// A round of the agent's loop may begin in one second and end in the next.
+const REPORTS: usize = 2 * REPORTS_A_SECOND as usize;
+
+pub(crate) const WRONG_NAME: &str =
+    "the name of a lock has 1 to 64 bytes, and no control characters";
+pub(crate) const WRONG_SLOTS: &str = "slots is a number from 1 to 1024";
+
+const LOST: Refusal = Refusal::new(Cause::Lost, "this node has lost the lock");
+const REPEATED: Refusal =
+    Refusal::new(Cause::Conflict, "another connection has repeated this request");
+const DELAYED: Refusal =
+    Refusal::new(Cause::Leaderless, "the leader is new, and grants no locks for up to 5 s");
+
+/// A request for a lock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted<'a> {
     pub(crate) name: &'a str,
     pub(crate) slots: u16,
     /// A text by which the agent recognises a repeated request; empty if there is none.
     pub(crate) request: &'a str,
-    /// How long the request may wait for the lock. With zero, the leader grants or refuses the lock at once.
+    /// With zero, the leader grants or refuses the lock at once.
     pub(crate) wait: Duration,
-    /// The client loses the lock if it does not renew the lock for this long. `None` = the client holds the lock as
-    /// long as its connection is open.
+    /// The client loses the lock if it does not renew it for this long. `None` = it holds the lock until it goes away.
     pub(crate) ttl: Option<Duration>,
+    /// [`Locks::poll_waiter`] returns this number when the request has changed.
+    pub(crate) waiter: Option<u16>,
 }
 
-impl Wanted<'_> {
-    /// Whether the request needs its connection only until the leader has answered.
-    pub(crate) fn is_short(&self) -> bool {
-        self.wait == Duration::ZERO && self.ttl.is_some()
-    }
-}
-
-/// Identifies a connection that waits for a lock or holds one, and the request that it has sent. Example: if connection
-/// 7 repeats the request of connection 5, then `request` is 5 and `number` is 7.
+/// Names a request. The lowest 16 bits count how often a client has repeated it: only the last of these tickets has the
+/// lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ConnectionId {
-    /// The number of the first connection that sent the request.
-    request: u32,
-    /// The number of this connection.
-    number: u32,
-}
+pub(crate) struct Ticket(pub(crate) u64);
 
-impl ConnectionId {
-    pub(crate) const fn to_number(self) -> u64 {
-        (self.request as u64) << 32 | self.number as u64
+impl Ticket {
+    const fn request(self) -> u64 {
+        self.0 >> 16
     }
 
-    pub(crate) const fn from_number(number: u64) -> Self {
-        Self { request: (number >> 32) as u32, number: number as u32 }
+    const fn repeated(self) -> Self {
+        Self(self.request() << 16 | (self.0 + 1) & 0xffff)
     }
 }
 
-/// What has become of a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum State {
-    /// The leader has not answered yet.
-    Asking,
-    /// The request waits at the leader, because the node at this address holds the lock. [`Address::NONE`] = the leader
-    /// did not say which node.
-    Queued(Address),
-    /// The request waits, because the leader is new and does not grant locks yet.
-    Delayed,
-    Refused(Refusal),
-    Held,
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Progress {
+    /// Ask again at `until`, or after a change. A request that `tries_once` also ends when the node loses its leader.
+    Waits {
+        until: Instant,
+        tries_once: bool,
+    },
+    Held(Holding),
 }
 
-/// A client's request for a lock. It exists as long as the client waits for the lock or holds it.
-#[derive(Debug)]
-pub(crate) struct ClientRequest {
-    id: LockId,
-    /// The last connection that sent the request.
-    connection: ConnectionId,
-    /// Where the server has this connection; `None` for the program that embeds the agent.
-    slot: Option<Slot>,
-    pub(crate) name: String<LOCK_NAME_BYTES>,
+/// A lock that a client holds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Holding {
     pub(crate) slots: u16,
-    request: String<REQUEST_BYTES>,
-    pub(crate) state: State,
-    /// 0 until the lock is held.
     pub(crate) token: u64,
-    pub(crate) ttl: Option<Duration>,
-    /// The request has `wait=0`, so the leader grants or refuses the lock at once.
-    pub(crate) tries_once: bool,
-    /// When the client stops waiting for the lock, or for an answer of the leader.
-    pub(crate) until: Instant,
-    /// When the client began to wait.
-    since: Instant,
-    /// When the agent gives the lock back, unless the client renews it.
-    expires: Instant,
-}
-
-impl ClientRequest {
-    fn begin_to_hold(&mut self, now: Instant) {
-        self.expires = self.ttl.map_or(Instant::FAR_FUTURE, |ttl| now + ttl);
-    }
-
-    /// Starts the client's `ttl` again. If the `ttl` was longer before, an earlier answer may have promised the client
-    /// more time. Then the agent keeps this promise, which is never longer than [`lock::LEASE`].
-    fn renew(&mut self, now: Instant) {
-        let promised = self.expires.min(now + lock::LEASE);
-        self.begin_to_hold(now);
-        self.expires = self.expires.max(promised);
-    }
+    /// For how long the client certainly still holds the lock, even if nobody renews it.
+    pub(crate) left: Duration,
+    /// Without a `ttl`, the client holds the lock until it goes away.
+    pub(crate) has_ttl: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,13 +119,6 @@ pub(crate) struct LockReport {
     pub(crate) token: u64,
 }
 
-/// The most grants and releases that are reported in a second. More could replace all other events, and fill the log.
-const REPORTS_A_SECOND: u32 = 20;
-
-/// How many changes can wait to be reported. There is room for the reports of two seconds, because a round of the
-/// agent's loop may begin in one second and end in the next.
-const REPORTS: usize = 2 * REPORTS_A_SECOND as usize;
-
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Stats {
     pub(crate) grants: u64,
@@ -156,20 +128,42 @@ pub(crate) struct Stats {
     pub(crate) wait_us: u64,
 }
 
+/// A request, as long as its client waits for the lock or holds it.
+#[derive(Debug)]
+struct Client {
+    id: LockId,
+    ticket: Ticket,
+    waiter: Option<u16>,
+    name: String<LOCK_NAME_BYTES>,
+    slots: u16,
+    request: String<REQUEST_BYTES>,
+    /// What the core has last said.
+    news: Option<LockEvent>,
+    ttl: Option<Duration>,
+    tries_once: bool,
+    /// When the client stops waiting.
+    until: Instant,
+    /// When the client began to wait.
+    since: Instant,
+    /// When the agent gives the lock back, unless the client renews it.
+    expires: Instant,
+}
+
+impl Client {
+    const fn token(&self) -> Option<u64> {
+        if let Some(LockEvent::Granted(token)) = self.news { Some(token) } else { None }
+    }
+}
+
 /// All locks of this agent's clients. While its node leads, also the table of all locks of the cluster.
 #[derive(Debug)]
-pub struct Locks {
+pub(crate) struct Locks {
     pub(crate) core: Core,
     /// Searches begin at the end, where the new requests are. So requests that wait do not slow down a short one.
-    clients: Vec<ClientRequest, OWN>,
-    last_number: u32,
-    /// No request has a greater number.
-    greatest_number: u32,
+    clients: Vec<Client, OWN>,
+    last_request: u64,
     /// No lock expires before this instant.
     next_expiry: Instant,
-    /// The connections whose requests have changed.
-    changed: Slots,
-    /// The number of disruptions at the last call of [`follow_disruptions`](Self::follow_disruptions).
     disruptions: u32,
     /// A request has changed since the last [`run`](Self::run).
     has_changed: bool,
@@ -177,152 +171,162 @@ pub struct Locks {
     reports: Deque<LockReport, REPORTS>,
     /// The second of the last grant or release, and how many there were in that second.
     reported_in: (u64, u32),
+    /// The waiters whose requests have changed.
+    changed: Vec<u16, WAITERS>,
 }
 
 impl Locks {
     /// No locks. All bytes are zero, so a static uses no memory until the first lock.
-    pub const EMPTY: Self = Self {
-        core: lock::Locks::EMPTY,
+    pub(crate) const EMPTY: Self = Self {
+        core: Core::EMPTY,
         clients: Vec::new(),
-        last_number: 0,
-        greatest_number: 0,
+        last_request: 0,
         next_expiry: Instant::ZERO,
-        changed: Slots::NONE,
         disruptions: 0,
         has_changed: false,
         stats: Stats { grants: 0, losses: 0, wait_us: 0 },
         reports: Deque::new(),
         reported_in: (0, 0),
+        changed: Vec::new(),
     };
 
     /// Forgets all locks, because the node starts at the address `own`. `entropy` has to be random.
-    pub fn init(&mut self, own: Address, entropy: [u64; 3]) {
+    pub(crate) fn init(&mut self, own: Address, entropy: [u64; 3]) {
         self.core.init(own, entropy);
         self.clients.clear();
     }
 
-    /// Gives up all locks if there was a disruption since the last call, such as a pause of the machine. `count` is the
-    /// number of disruptions so far. Call this after each reading of the clocks, before any other method.
+    /// Gives up all locks if the `count` of disruptions has changed. Call this after each reading of the clocks, before
+    /// any other method.
     pub(crate) fn follow_disruptions(&mut self, count: u32) {
         if mem::replace(&mut self.disruptions, count) != count {
             self.lose_leases();
         }
     }
 
-    /// Gives up all locks that clients hold. The next [`run`](Self::run) tells the clients that the locks are lost.
+    /// Gives up all locks that clients hold. The next [`run`](Self::run) tells the clients.
     pub(crate) fn lose_leases(&mut self) {
         self.core.handle_disruption(os::random_or_time());
     }
 
     /// Asks for a lock, or goes on with a request that the client repeats.
-    pub(crate) fn take(
+    pub(crate) fn take<const N: usize>(
         &mut self,
+        node: &Node<N>,
         now: Instant,
         wanted: &Wanted<'_>,
-    ) -> Result<ConnectionId, AcquireError> {
-        let Wanted { name, slots, request, wait, ttl } = *wanted;
+    ) -> Result<Ticket, Refusal> {
+        check_running(node)?;
+        let Wanted { name, slots, request, wait, ttl, waiter } = *wanted;
         let tries_once = wait == Duration::ZERO;
         let until = now + if tries_once { LEADER_TIMEOUT } else { wait };
-        let is_same = |client: &ClientRequest| {
-            client.request == request && client.name == name && client.slots == slots
-        };
-        let number = self.next_number();
+        let is_same = |it: &Client| it.request == request && it.name == name && it.slots == slots;
         if !request.is_empty()
             && let Some(at) = self.clients.iter().rposition(is_same)
         {
             self.note_change(at);
             let client = &mut self.clients[at];
-            if client.tries_once && !tries_once && client.state != State::Held {
-                // The earlier request had `wait=0`, so the leader does not queue it. To wait for the lock, the agent
-                // has to send the leader a new request.
+            let is_held = client.token().is_some();
+            if client.tries_once && !tries_once && !is_held {
+                // The leader has not queued the earlier request.
                 let id = self.core.acquire(now, name, slots)?;
-                self.core.release(now, client.id);
-                (client.id, client.state) = (id, State::Asking);
+                self.core.release(now, mem::replace(&mut client.id, id));
+                client.news = None;
             }
-            client.connection.number = number;
+            let ticket = client.ticket.repeated();
+            (client.ticket, client.waiter) = (ticket, waiter);
             (client.ttl, client.tries_once, client.until) = (ttl, tries_once, until);
-            if client.state == State::Held {
-                client.renew(now);
-                self.next_expiry = self.next_expiry.min(client.expires);
+            if is_held {
+                self.renew(now, at);
             }
-            return Ok(client.connection);
+            return Ok(ticket);
         }
         if self.clients.is_full() {
-            return Err(AcquireError::Full);
+            return Err(AcquireError::Full.into());
         }
-        let id = if tries_once {
-            self.core.try_acquire(now, name, slots)?
-        } else {
-            self.core.acquire(now, name, slots)?
-        };
-        let connection = ConnectionId { request: number, number };
-        let client = ClientRequest {
+        let acquire = if tries_once { Core::try_acquire } else { Core::acquire };
+        let id = acquire(&mut self.core, now, name, slots)?;
+        self.last_request += 1;
+        let ticket = Ticket(self.last_request << 16);
+        // There is room, and the core has checked the name.
+        let _ = self.clients.push(Client {
             id,
-            connection,
-            slot: None,
-            name: String::try_from(name).map_err(|_| AcquireError::Name)?,
+            ticket,
+            waiter,
+            name: String::try_from(name).unwrap_or_default(),
             slots,
             request: String::try_from(request).unwrap_or_default(),
-            state: State::Asking,
-            token: 0,
+            news: None,
             ttl,
             tries_once,
             until,
             since: now,
             expires: Instant::FAR_FUTURE,
+        });
+        Ok(ticket)
+    }
+
+    /// What has become of a request. After a refusal, the request is over. `now` has to be a fresh reading.
+    pub(crate) fn follow<const N: usize>(
+        &mut self,
+        node: &Node<N>,
+        now: &Now,
+        ticket: Ticket,
+    ) -> Result<Progress, Refusal> {
+        let Some(at) = self.position(ticket) else {
+            // An agent that shuts down drops the requests that wait.
+            return check_running(node).and(Err(LOST));
         };
-        // There is room, as `is_full` has shown.
-        let _ = self.clients.push(client);
-        Ok(connection)
-    }
-
-    /// A number that no open request uses. After 2^32 connections, the numbers begin again.
-    fn next_number(&mut self) -> u32 {
-        loop {
-            self.last_number = self.last_number.wrapping_add(1);
-            let number = self.last_number;
-            let mut ids = self.clients.iter().map(|client| client.connection);
-            if number > self.greatest_number
-                || ids.all(|id| id.request != number && id.number != number)
-            {
-                self.greatest_number = self.greatest_number.max(number);
-                return number;
+        let Client { news, tries_once, until, .. } = self.clients[at];
+        let is_late = now.mono >= until;
+        let refusal = match news {
+            _ if self.clients[at].ticket != ticket => REPEATED,
+            Some(LockEvent::Granted(_) | LockEvent::Lost) => {
+                return self.held(now, ticket).map(Progress::Held);
             }
+            Some(LockEvent::Refused(why)) => why.into(),
+            Some(LockEvent::Delayed) if tries_once || is_late => DELAYED,
+            Some(LockEvent::Queued(holder)) if tries_once || is_late => Refusal::held_by(holder),
+            None if (tries_once || is_late)
+                && let Err(why) = check_leader(node, now) =>
+            {
+                why
+            }
+            None if is_late => Refusal::SILENT_LEADER,
+            _ => return Ok(Progress::Waits { until, tries_once }),
+        };
+        self.abandon(now.mono, ticket);
+        Err(refusal)
+    }
+
+    /// Like [`follow`](Self::follow), for a request that has got its lock.
+    pub(crate) fn held(&mut self, now: &Now, ticket: Ticket) -> Result<Holding, Refusal> {
+        let at = self.position(ticket).ok_or(LOST)?;
+        match self.holding(now, at) {
+            Ok(_) if self.clients[at].ticket != ticket => Err(REPEATED),
+            held => held.inspect_err(|_| self.abandon(now.mono, ticket)),
         }
     }
 
-    /// The request of a connection; `None` if the request has ended.
-    pub(crate) fn client(&self, connection: ConnectionId) -> Option<&ClientRequest> {
-        self.clients.iter().rfind(|client| client.connection.request == connection.request)
-    }
-
-    /// Says which slot of the server to wake when the request of this connection changes.
-    pub(crate) fn set_slot(&mut self, connection: ConnectionId, slot: Slot) {
-        if let Some(client) = self.clients.iter_mut().rfind(|it| it.connection == connection) {
-            client.slot = Some(slot);
+    /// The lock with this token, if a client of this agent holds it. If it `renews`, its `ttl` begins again.
+    pub(crate) fn check(
+        &mut self,
+        now: &Now,
+        name: &str,
+        token: u64,
+        renews: bool,
+    ) -> Result<Holding, Refusal> {
+        let why = "no client of this agent holds the lock with this token: it was lost or released";
+        let at = self.find(name, token).ok_or(Refusal::new(Cause::Lost, why))?;
+        if renews && now.mono < self.clients[at].expires {
+            self.renew(now.mono, at);
         }
+        self.holding(now, at)
     }
 
-    fn note_change(&mut self, at: usize) {
-        self.has_changed = true;
-        if let Some(slot) = self.clients[at].slot {
-            self.changed.add(slot);
-        }
-    }
-
-    /// The slots of the connections whose requests have changed since the last call.
-    pub(crate) fn take_changed(&mut self) -> Slots {
-        mem::replace(&mut self.changed, Slots::NONE)
-    }
-
-    /// Whether a later connection has repeated the request of this connection.
-    pub(crate) fn is_repeated(&self, connection: ConnectionId) -> bool {
-        self.client(connection).is_some_and(|client| client.connection != connection)
-    }
-
-    /// Ends the request of a connection and gives the lock back, unless a later connection has repeated the request.
-    pub(crate) fn abandon(&mut self, now: Instant, connection: ConnectionId) {
-        if let Some(at) = self.clients.iter().rposition(|client| client.connection == connection) {
+    /// Ends a request and gives the lock back, unless the client has repeated the request since.
+    pub(crate) fn abandon(&mut self, now: Instant, ticket: Ticket) {
+        if let Some(at) = self.position(ticket).filter(|at| self.clients[*at].ticket == ticket) {
             self.end(now, at, LockChange::Released);
         }
     }
@@ -335,87 +339,24 @@ impl Locks {
     /// Gives up all requests that wait, because the agent is about to end. Clients keep the locks that they hold,
     /// because they may still be working.
     pub(crate) fn stop_waiting(&mut self, now: Instant) {
-        while let Some(at) = self.clients.iter().rposition(|client| client.state != State::Held) {
+        while let Some(at) = self.clients.iter().rposition(|client| client.token().is_none()) {
             self.end(now, at, LockChange::Released);
         }
     }
 
-    /// Ends a request, and gives the lock back. If a client releases a lock that is already lost, returns `false`
-    /// instead, and keeps the request until [`run`](Self::run) reports the loss.
-    fn end(&mut self, now: Instant, at: usize, change: LockChange) -> bool {
-        let client = &self.clients[at];
-        let was_open = self.core.release(now, client.id);
-        if client.state == State::Held && change == LockChange::Released && !was_open {
-            return false;
-        }
-        self.note_change(at);
-        let client = self.clients.swap_remove(at);
-        self.report(now, client.name, client.token, change);
-        true
+    /// How many locks the clients hold, and how many they wait for.
+    pub(crate) fn counts(&self) -> (u32, u32) {
+        let held = self.clients.iter().filter(|client| client.token().is_some()).count() as u32;
+        (held, self.clients.len() as u32 - held)
     }
 
-    fn report(
-        &mut self,
-        now: Instant,
-        name: String<LOCK_NAME_BYTES>,
-        token: u64,
-        change: LockChange,
-    ) {
-        // A request that never got the lock has no token.
-        if token == 0 {
-            return;
-        }
-        if matches!(change, LockChange::Acquired | LockChange::Released) {
-            let second = now.as_micros() / 1_000_000;
-            let (last, count) = self.reported_in;
-            let count = if last == second { count + 1 } else { 1 };
-            self.reported_in = (second, count);
-            if count > REPORTS_A_SECOND {
-                return;
-            }
-        }
-        // There is room: `run` checks this first. All other callers report releases, which are limited above.
-        let _ = self.reports.push_back(LockReport { change, name, token });
+    /// The next [`Wanted::waiter`] whose request has changed.
+    pub(crate) fn poll_waiter(&mut self) -> Option<u16> {
+        self.changed.pop()
     }
 
     pub(crate) fn poll_report(&mut self) -> Option<LockReport> {
         self.reports.pop_front()
-    }
-
-    /// How many locks the clients hold, and how many they wait for.
-    pub(crate) fn counts(&self) -> (u32, u32) {
-        let held = self.clients.iter().filter(|client| client.state == State::Held).count() as u32;
-        (held, self.clients.len() as u32 - held)
-    }
-
-    fn find(&self, name: &str, token: u64) -> Option<usize> {
-        let is_it = |client: &ClientRequest| client.token == token && client.name == name;
-        self.clients.iter().rposition(is_it).filter(|_| token != 0)
-    }
-
-    /// Returns the connection that holds the lock with this token. If `renews` is `true`, also renews the lock.
-    pub(crate) fn holder(
-        &mut self,
-        now: Instant,
-        name: &str,
-        token: u64,
-        renews: bool,
-    ) -> Option<ConnectionId> {
-        let at = self.find(name, token)?;
-        let client = &mut self.clients[at];
-        if renews && now < client.expires {
-            client.renew(now);
-            self.next_expiry = self.next_expiry.min(client.expires);
-        }
-        Some(client.connection)
-    }
-
-    /// For how long the client certainly still holds its lock, even if nobody renews it; `None` if the lock is lost.
-    /// `now` has to be a fresh reading of the clocks.
-    pub(crate) fn time_left(&mut self, now: &Now, connection: ConnectionId) -> Option<Duration> {
-        let &ClientRequest { id, expires, .. } = self.client(connection)?;
-        let left = self.core.held(now, id)?.left(now).min(expires.since(now.mono));
-        (left > Duration::ZERO).then_some(left)
     }
 
     /// When the core or [`run`](Self::run) has something to do.
@@ -425,8 +366,8 @@ impl Locks {
     }
 
     /// Handles the answers of the leader, and gives back the locks that clients have not renewed in time. Returns
-    /// `true` if something has changed for a client. Then the caller has to take all reports with
-    /// [`poll_report`](Self::poll_report), which makes room for more, and call this method again.
+    /// `true` if something has changed for a client. Then take all reports, which makes room for more, and call this
+    /// again.
     pub(crate) fn run(&mut self, now: Instant) -> bool {
         while !self.reports.is_full()
             && let Some((id, event)) = self.core.poll_event()
@@ -434,25 +375,19 @@ impl Locks {
             let Some(at) = self.clients.iter().rposition(|client| client.id == id) else {
                 continue;
             };
+            if event == LockEvent::Lost {
+                self.end(now, at, LockChange::Lost);
+                continue;
+            }
             self.note_change(at);
             let client = &mut self.clients[at];
-            match event {
-                LockEvent::Queued(holder) => client.state = State::Queued(holder),
-                LockEvent::Delayed => client.state = State::Delayed,
-                LockEvent::Refused(why) => client.state = State::Refused(why),
-                LockEvent::Granted(token) => {
-                    (client.state, client.token) = (State::Held, token);
-                    client.begin_to_hold(now);
-                    self.next_expiry = self.next_expiry.min(client.expires);
-                    self.stats.grants += 1;
-                    self.stats.wait_us += now.since(client.since).as_micros();
-                    let name = client.name.clone();
-                    self.report(now, name, token, LockChange::Acquired);
-                }
-                LockEvent::Lost => {
-                    self.stats.losses += 1;
-                    self.end(now, at, LockChange::Lost);
-                }
+            client.news = Some(event);
+            if client.token().is_some() {
+                self.stats.grants += 1;
+                self.stats.wait_us += now.since(client.since).as_micros();
+                client.expires = now;
+                self.renew(now, at);
+                self.report(now, at, LockChange::Acquired);
             }
         }
         while !self.reports.is_full() && self.next_expiry <= now {
@@ -460,54 +395,99 @@ impl Locks {
             let (expires, at) = ends.min().unwrap_or((Instant::FAR_FUTURE, 0));
             self.next_expiry = expires;
             if expires <= now {
-                self.stats.losses += 1;
                 self.end(now, at, LockChange::Expired);
             }
         }
         mem::take(&mut self.has_changed)
     }
+
+    fn position(&self, ticket: Ticket) -> Option<usize> {
+        self.clients.iter().rposition(|client| client.ticket.request() == ticket.request())
+    }
+
+    fn find(&self, name: &str, token: u64) -> Option<usize> {
+        self.clients.iter().rposition(|client| client.token() == Some(token) && client.name == name)
+    }
+
+    fn holding(&mut self, now: &Now, at: usize) -> Result<Holding, Refusal> {
+        let Client { id, slots, ttl, expires, .. } = self.clients[at];
+        let held = self.core.held(now, id).ok_or(LOST)?;
+        let left = held.left(now).min(expires.since(now.mono));
+        let holding = Holding { slots, token: held.token, left, has_ttl: ttl.is_some() };
+        if left > Duration::ZERO { Ok(holding) } else { Err(LOST) }
+    }
+
+    /// Starts the client's `ttl` again. If the `ttl` was longer before, an earlier answer may have promised the client
+    /// more time. The agent keeps this promise, which is never longer than [`lock::LEASE`].
+    fn renew(&mut self, now: Instant, at: usize) {
+        let client = &mut self.clients[at];
+        let promised = client.expires.min(now + lock::LEASE);
+        client.expires = client.ttl.map_or(Instant::FAR_FUTURE, |ttl| now + ttl).max(promised);
+        self.next_expiry = self.next_expiry.min(client.expires);
+    }
+
+    fn note_change(&mut self, at: usize) {
+        self.has_changed = true;
+        if let Some(waiter) = self.clients[at].waiter.filter(|it| !self.changed.contains(it)) {
+            // There is room for each waiter.
+            let _ = self.changed.push(waiter);
+        }
+    }
+
+    /// Ends a request, and gives the lock back. If a client releases a lock that is already lost, returns `false`
+    /// instead, and keeps the request until [`run`](Self::run) reports the loss.
+    fn end(&mut self, now: Instant, at: usize, change: LockChange) -> bool {
+        let client = &self.clients[at];
+        let was_open = self.core.release(now, client.id);
+        if client.token().is_some() && change == LockChange::Released && !was_open {
+            return false;
+        }
+        self.stats.losses += u64::from(change != LockChange::Released);
+        self.note_change(at);
+        self.report(now, at, change);
+        self.clients.swap_remove(at);
+        true
+    }
+
+    fn report(&mut self, now: Instant, at: usize, change: LockChange) {
+        let client = &self.clients[at];
+        let Some(token) = client.token() else { return };
+        if matches!(change, LockChange::Acquired | LockChange::Released) {
+            let (second, (last, count)) = (now.as_micros() / 1_000_000, self.reported_in);
+            self.reported_in = (second, if last == second { count + 1 } else { 1 });
+            if self.reported_in.1 > REPORTS_A_SECOND {
+                return;
+            }
+        }
+        // There is room: `run` checks this first. All other callers report releases, which are limited above.
+        let _ = self.reports.push_back(LockReport { change, name: client.name.clone(), token });
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const fn wanted<'a>(name: &'a str, request: &'a str) -> Wanted<'a> {
-        Wanted { name, slots: 1, request, wait: Duration::from_secs(60), ttl: None }
-    }
-
-    #[test]
-    fn new_connection_skips_numbers_that_are_still_in_use() {
-        let mut locks = Box::new(Locks::EMPTY);
-        let now = Instant::from_micros(5_000_000);
-        let a = locks.take(now, &wanted("a", "")).unwrap();
-        locks.last_number = locks.last_number.wrapping_sub(1);
-        let b = locks.take(now, &wanted("b", "")).unwrap();
-        assert_eq!(locks.client(b).unwrap().name, "b");
-        locks.abandon(now, b);
-        assert_eq!(locks.client(a).unwrap().name, "a");
-
-        locks.take(now, &wanted("c", "job")).unwrap();
-        let second = locks.take(now, &wanted("c", "job")).unwrap();
-        locks.last_number = locks.last_number.wrapping_sub(1);
-        let third = locks.take(now, &wanted("c", "job")).unwrap();
-        assert!(locks.is_repeated(second) && !locks.is_repeated(third));
-    }
-
-    #[test]
-    fn only_grants_and_releases_count_toward_the_limit_of_reports() {
-        let mut locks = Box::new(Locks::EMPTY);
-        let now = Instant::from_micros(5_000_000);
-        let mut report = |token, change| {
-            locks.report(now, String::new(), token, change);
-            locks.poll_report().is_some()
-        };
-        for _ in 0..=REPORTS_A_SECOND {
-            assert!(!report(0, LockChange::Released));
-            assert!(report(1, LockChange::Lost));
+impl From<AcquireError> for Refusal {
+    fn from(error: AcquireError) -> Self {
+        match error {
+            AcquireError::Name => Self::new(Cause::Invalid, WRONG_NAME),
+            AcquireError::Slots => Self::new(Cause::Invalid, WRONG_SLOTS),
+            AcquireError::Full => Self::new(
+                Cause::Full,
+                "the clients of this agent are at their limit of 1024 locks and waiters",
+            ),
         }
-        for number in 0..=REPORTS_A_SECOND {
-            assert_eq!(report(2, LockChange::Acquired), number < REPORTS_A_SECOND, "{number}");
+    }
+}
+
+impl From<lock::Refusal> for Refusal {
+    fn from(refusal: lock::Refusal) -> Self {
+        match refusal {
+            lock::Refusal::Full => {
+                Self::new(Cause::Full, "the leader has no room for another lock or another request")
+            }
+            lock::Refusal::OtherSlots => {
+                Self::new(Cause::Conflict, "the present holders use another number of slots")
+            }
+            lock::Refusal::Held(holder) => Self::held_by(holder),
+            lock::Refusal::Delayed => DELAYED,
         }
     }
 }

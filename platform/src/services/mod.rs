@@ -1,6 +1,7 @@
 //! What the agent does for its clients: locks, messages, keys and tags. Nothing here knows HTTP.
 
 pub mod keys;
-pub mod locks;
-pub mod messages;
+pub(crate) mod locks;
+pub(crate) mod messages;
+pub(crate) mod refusal;
 pub mod tags;

@@ -328,7 +328,7 @@ fn leader_without_locks_grants_none() {
         let (status, answer) = ask(agent, "PUT", "a");
         let error = answer["error"].as_str().unwrap_or_default();
         let says_why = error
-            .contains("does not support locks: it is a midge-mini, or has the tag locks=no")
+            .contains("locks and messages: it is a midge-mini, or has the tag locks=no")
             && status == 503;
         if says_why && answer["code"] == "old_leader" { Ok(()) } else { Err(answer.to_string()) }
     });

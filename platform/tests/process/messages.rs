@@ -239,11 +239,7 @@ fn agents_without_messages_are_reported() {
     eventually("the leader is known to have no messages", || {
         let output = run(&agents[1], &["send", "hi"], b"");
         let text = stderr(&output);
-        if text.contains("does not support messages: it is a midge-mini") {
-            Ok(())
-        } else {
-            Err(text)
-        }
+        if text.contains("locks and messages: it is a midge-mini") { Ok(()) } else { Err(text) }
     });
 }
 

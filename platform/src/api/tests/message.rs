@@ -1,7 +1,8 @@
 //! `/v1/send`, `/v1/broadcast` and `/v1/inbox`.
 
+use midge::council::Now;
 use midge::limits::MESSAGE_BYTES;
-use midge::message::Failure;
+use midge::message::{Failure, Kind};
 
 use super::cluster::founded;
 use super::*;
@@ -29,8 +30,7 @@ impl World<Cluster> {
     /// Lets a program of a node wait for messages.
     fn listen(&mut self, at: usize) {
         let Cluster { nodes, messages, now, .. } = &mut self.app;
-        nodes[at].start_messages(&mut messages[at].core);
-        messages[at].start_waiting(*now, Kinds::ALL, nodes[at].leader(*now, None).own_token());
+        messages[at].start_waiting(&mut nodes[at], &Now { mono: *now, window: None }, Kinds::ALL);
     }
 
     /// Sends a broadcast from one node to another. The receiver gets it `times` times. Returns the number of the
@@ -38,18 +38,20 @@ impl World<Cluster> {
     fn call(&mut self, from: usize, to: usize, times: usize, text: &[u8]) -> u32 {
         let Cluster { nodes, messages, now, .. } = &mut self.app;
         nodes[from].start_messages(&mut messages[from].core);
-        let receivers = Some(core::iter::repeat_n(address(to), times));
-        messages[from].call(*now, receivers, text, Duration::from_secs(60)).unwrap()
+        let receivers = &mut core::iter::repeat_n(address(to), times);
+        messages[from]
+            .call_each(*now, Kind::Broadcast, receivers, text, Duration::from_secs(60))
+            .unwrap()
     }
 
     /// Lets a program react to the next message. The program's answer is `text`, followed by the message. Returns
     /// `false` if there is no message.
     fn react(&mut self, at: usize, reaction: Reaction, text: &[u8]) -> bool {
-        let now = self.app.now;
-        let token = self.app.nodes[at].leader(now, None).term.token();
+        let now = Now { mono: self.app.now, window: None };
         let messages = &mut self.app.messages[at];
         // The last argument, `comes_back`, is `false`: this program counts as waiting even while it works on a message.
-        let Some(number) = messages.next_request(now, Kinds::ALL, Some(token), false) else {
+        let Some(number) = messages.next_request(&self.app.nodes[at], &now, Kinds::ALL, false)
+        else {
             return false;
         };
         let answer = [text, messages.received(number).unwrap().body].concat();
@@ -326,8 +328,12 @@ fn program_with_too_many_messages_answers_most_of_them_in_time() {
             let from = 1 + second / 4 % 3;
             nodes[from].start_messages(&mut messages[from].core);
             let body = [calls.len() as u8];
-            let to = Some([address(0)].into_iter());
-            calls.push((from, messages[from].call(*now, to, &body, TIMEOUT).unwrap(), *now));
+            let to = &mut [address(0)].into_iter();
+            calls.push((
+                from,
+                messages[from].call_each(*now, Kind::Broadcast, to, &body, TIMEOUT).unwrap(),
+                *now,
+            ));
         }
         if let Some((number, begun_at)) = work
             && *now >= begun_at + Duration::from_secs(5)
@@ -336,7 +342,12 @@ fn program_with_too_many_messages_answers_most_of_them_in_time() {
             work = None;
         }
         if work.is_none()
-            && let Some(number) = messages[0].next_request(*now, Kinds::ALL, None, false)
+            && let Some(number) = messages[0].next_request(
+                &nodes[0],
+                &Now { mono: *now, window: None },
+                Kinds::ALL,
+                false,
+            )
         {
             let (_, _, sent_at) = calls[usize::from(messages[0].received(number).unwrap().body[0])];
             assert!(*now < sent_at + TIMEOUT, "nobody waits for the answer");
@@ -367,12 +378,12 @@ fn only_the_client_with_the_most_unread_answers_loses_some() {
     // The first answer is kept, because the client may have a part of it already. The others are dropped.
     assert!(matches!(messages.progress(many), Progress::Next(_)));
     messages.finish_outcome(many);
-    assert!(matches!(messages.progress(many), Progress::TooSlow));
+    assert!(matches!(messages.progress(many), Progress::Cut(_)));
     // Requests that have ended cause no more work.
     for call in [few, many] {
         messages.end_call(now, call);
     }
-    messages.run(now, None);
+    messages.run(&world.app.nodes[0], &Now { mono: now, window: None });
     assert!(messages.poll_timeout() > now);
     assert_eq!(world.message("POST /v1/broadcast?tag=port=5432", b"hi").status, 200);
 }
@@ -385,8 +396,10 @@ fn no_answer_is_lost_if_one_request_has_two_answers_and_the_others_have_one() {
     world.listen(2);
     let Cluster { nodes, messages, now, .. } = &mut world.app;
     nodes[0].start_messages(&mut messages[0].core);
-    let receivers = Some([address(1), address(2)].into_iter());
-    let first = messages[0].call(*now, receivers, b"hi", Duration::from_secs(60)).unwrap();
+    let receivers = &mut [address(1), address(2)].into_iter();
+    let first = messages[0]
+        .call_each(*now, Kind::Broadcast, receivers, b"hi", Duration::from_secs(60))
+        .unwrap();
     let others = [(); CALLS - 1].map(|()| world.call(0, 1, 1, b"hi"));
     for (at, answers) in [(1, CALLS), (2, 1)] {
         let mut answered = 0;

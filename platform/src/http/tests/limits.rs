@@ -65,11 +65,9 @@ fn client_that_keeps_most_bytes_is_closed_if_memory_is_short() {
 fn only_answers_that_are_concerned_are_woken() {
     let mut world = World::new();
     let mut clients = [(); 2].map(|()| world.ask(&get("/wait")));
-    let mut second = Slots::NONE;
-    second.add(Slot(1));
     world.app.open = true;
     world.server.wake_topic(Topic::Feed);
-    world.server.wake_slots(&second);
+    world.server.wake_slot(1);
     clients.iter_mut().for_each(|client| world.exchange(client));
     assert_eq!(clients.each_mut().map(|client| client.take().is_some()), [false, true]);
     world.server.wake_topic(Topic::Changes);

@@ -7,6 +7,7 @@ use midge::{Address, Duration, Instant};
 
 use super::bodies::Bodies;
 use super::{CALLS, Core, Stats};
+use crate::services::refusal::{Cause, Refusal};
 
 /// Places for unread answers to requests that go to members, not to the leader. There is one more place than there can
 /// be requests. So if all places are taken, some request has several answers, and `give_up_slowest` can drop all except
@@ -19,6 +20,14 @@ const OUTCOMES: usize = 256;
 /// How long an outcome may wait in the core for room in [`Calls`]. After that, this agent gives up the request of the
 /// slowest client.
 const PATIENCE: Duration = Duration::from_secs(2);
+
+const TOO_SLOW: Refusal =
+    Refusal::new(Cause::NoAnswer, "this client reads too slowly; the other answers are lost");
+
+const LOST: Refusal = Refusal::new(
+    Cause::NoAnswer,
+    "this agent is ending, or has got another address; the other answers are lost",
+);
 
 /// The answer of one node to a request, or why there is none.
 #[derive(Clone, Copy, Debug)]
@@ -35,17 +44,14 @@ pub(crate) enum Progress<'a> {
     Next(Outcome<'a>),
     /// There are no more answers.
     Over,
-    /// The client has read too slowly.
-    TooSlow,
-    /// This agent is about to end, or its node has got a new address.
-    Lost,
+    /// The other answers are lost.
+    Cut(&'static Refusal),
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Call {
     id: CallId,
-    /// Identifies the request outside the core. It has only 32 bits, so that it fits into the
-    /// [`Cursor`](crate::http::Cursor) of an HTTP answer.
+    /// Identifies the request outside the core.
     number: u32,
     kind: Kind,
     /// What the client gets after its unread outcomes. While this is [`Progress::Waits`], the core may have more of
@@ -123,7 +129,7 @@ impl Calls {
 
     pub(super) fn lose(&mut self, now: Instant, core: &mut Core) {
         for call in self.calls.iter_mut().filter(|call| call.is_open()) {
-            call.then = Progress::Lost;
+            call.then = Progress::Cut(&LOST);
             core.cancel(now, call.id);
         }
     }
@@ -217,7 +223,7 @@ impl Calls {
             return;
         };
         let call = &mut self.calls[at];
-        call.then = Progress::TooSlow;
+        call.then = Progress::Cut(&TOO_SLOW);
         core.cancel(now, call.id);
         let number = call.number;
         self.drop_answers(number, 1);

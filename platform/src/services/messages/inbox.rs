@@ -152,8 +152,7 @@ impl Inbox {
         }
     }
 
-    /// Gives a program its next request, and returns the number of the request. The parameters are those of
-    /// [`Messages::next_request`](super::Messages::next_request).
+    /// Gives a program its next request, and returns the number of the request.
     pub(super) fn next(
         &mut self,
         now: Instant,
@@ -247,7 +246,7 @@ impl Inbox {
     }
 
     /// Takes requests from the core, and ends those that no program answers. Returns whether any request is new, or
-    /// waits again. `leadership` is as in [`Messages::next_request`](super::Messages::next_request).
+    /// waits again. `leadership` is the fencing token of this node, if it leads.
     pub(super) fn run(
         &mut self,
         now: Instant,
@@ -255,9 +254,6 @@ impl Inbox {
         core: &mut Core,
         stats: &mut Stats,
     ) -> bool {
-        if !self.is_used {
-            return false;
-        }
         let mut has_new = core::mem::take(&mut self.has_returned);
         while !self.entries.is_full()
             && let Some(request) = core.poll_request()

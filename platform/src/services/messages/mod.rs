@@ -9,15 +9,18 @@ mod bodies;
 mod calls;
 mod inbox;
 
+use midge::config::are_tags;
+use midge::council::Now;
 use midge::limits::TRANSFERS;
 use midge::message::{self, CallError, Kind};
-use midge::{Address, Duration, Instant};
+use midge::{Address, Duration, Instant, Member, Node};
 
 use calls::Calls;
 pub(crate) use calls::{Outcome, Progress};
 use inbox::Inbox;
 pub(crate) use inbox::{ANSWER_TIMEOUT, AnswerError, Reaction, Received};
 
+use super::refusal::{Cause, Refusal, check_running};
 use crate::sys::os;
 
 /// How many requests clients can have open. This limit and the next ones are smaller in tests, which have many nodes in
@@ -38,6 +41,16 @@ pub(crate) const ROOM: usize = if cfg!(test) { 3 } else { 8 };
 /// [`TRANSFERS`] more can still arrive, because this node has already received a part of them.
 const RECEIVED: usize = 2 * (ROOM + TRANSFERS);
 
+/// A node learns within this time after its start whether other nodes have a council.
+const TIME_TO_LEARN: Duration = Duration::from_secs(10);
+
+pub(crate) const WRONG_TAGS: &str = "tag is one or more of KEY=VALUE, separated by commas";
+
+pub(crate) const TOO_MANY_CALLS: Refusal = Refusal::new(
+    Cause::Busy,
+    "this agent is at its limit of 32 messages that wait for answers, or of 8224 receivers of them; try again",
+);
+
 pub(crate) type Core = message::Messages<SENDERS, RECEIVERS, CALLS>;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -54,7 +67,7 @@ pub(crate) struct Stats {
 
 /// All messages of this agent's clients.
 #[derive(Debug)]
-pub struct Messages {
+pub(crate) struct Messages {
     pub(crate) core: Core,
     calls: Calls,
     inbox: Inbox,
@@ -65,7 +78,7 @@ pub struct Messages {
 
 impl Messages {
     /// All bytes are zero, so a static uses no memory until the first message.
-    pub const EMPTY: Self = Self {
+    pub(crate) const EMPTY: Self = Self {
         core: Core::EMPTY,
         calls: Calls::EMPTY,
         inbox: Inbox::EMPTY,
@@ -83,38 +96,79 @@ impl Messages {
         }
     }
 
-    /// Sends a request of a client to the members `receivers`, or to the leader if `receivers` is `None`. Returns the
-    /// number of the request.
-    pub(crate) fn call<R: Iterator<Item = Address>>(
+    /// Sends a request to the leader, and returns its number. Soon after the agent has `started`, the node may not know
+    /// the council yet, so the request waits for one.
+    pub(crate) fn send<const N: usize>(
         &mut self,
+        node: &mut Node<N>,
         now: Instant,
-        receivers: Option<R>,
+        started: Instant,
         body: &[u8],
         timeout: Duration,
-    ) -> Result<u32, CallError> {
-        if self.calls.is_full() {
-            return Err(CallError::Busy);
+    ) -> Result<u32, Refusal> {
+        let status = node.status();
+        let is_alone = status.joined && status.alive + status.suspect == 1;
+        if !node.knows_council() && (is_alone || now.since(started) > TIME_TO_LEARN) {
+            return Err(Refusal::NO_COUNCIL);
         }
-        let (kind, call) = match receivers {
-            None => (Kind::Send, self.core.send(now, body, timeout)?),
-            Some(members) => (Kind::Broadcast, self.core.broadcast(now, members, body, timeout)?),
-        };
-        Ok(self.calls.add(call, kind))
+        self.call(node, now, Kind::Send, &|_| true, body, timeout)
     }
 
-    /// Sends a request to the agents of these members, not to their programs.
-    pub(crate) fn ask_agents(
+    /// Sends a request to the live members that have all these tags, and returns its number.
+    pub(crate) fn broadcast<const N: usize>(
         &mut self,
+        node: &mut Node<N>,
         now: Instant,
-        members: impl Iterator<Item = Address>,
+        tags: &str,
         body: &[u8],
         timeout: Duration,
-    ) -> Result<u32, CallError> {
-        if self.calls.is_full() {
-            return Err(CallError::Busy);
+    ) -> Result<u32, Refusal> {
+        if !are_tags(tags) {
+            return Err(Refusal::new(Cause::Invalid, WRONG_TAGS));
         }
-        let call = self.core.ask_drivers(now, members, body, timeout)?;
-        Ok(self.calls.add(call, Kind::Driver))
+        self.call(node, now, Kind::Broadcast, &|member| has_tags(member, tags), body, timeout)
+    }
+
+    /// A request that is not for the leader goes to each live member that `is_meant`.
+    pub(super) fn call<const N: usize>(
+        &mut self,
+        node: &mut Node<N>,
+        now: Instant,
+        kind: Kind,
+        is_meant: &dyn Fn(&Member<'_>) -> bool,
+        body: &[u8],
+        timeout: Duration,
+    ) -> Result<u32, Refusal> {
+        check_running(node)?;
+        node.start_messages(&mut self.core);
+        let members = node.members(0).filter(|(_, member)| member.is_live() && is_meant(member));
+        self.call_each(now, kind, &mut members.map(|(_, member)| member.address), body, timeout)
+    }
+
+    pub(crate) fn call_each(
+        &mut self,
+        now: Instant,
+        kind: Kind,
+        members: &mut dyn Iterator<Item = Address>,
+        body: &[u8],
+        timeout: Duration,
+    ) -> Result<u32, Refusal> {
+        let called = match kind {
+            _ if self.calls.is_full() => Err(CallError::Busy),
+            Kind::Send => self.core.send(now, body, timeout),
+            Kind::Broadcast => self.core.broadcast(now, members, body, timeout),
+            Kind::Driver => self.core.ask_drivers(now, members, body, timeout),
+        };
+        match called {
+            Ok(id) => Ok(self.calls.add(id, kind)),
+            Err(CallError::Busy) => Err(TOO_MANY_CALLS),
+            Err(CallError::TooLong) => {
+                Err(Refusal::new(Cause::TooLong, "a message has at most 16384 bytes"))
+            }
+            Err(CallError::NoReceiver) => {
+                Err(Refusal::new(Cause::NotFound, "no live member has these tags"))
+            }
+        }
     }
 
     pub(crate) fn progress(&self, number: u32) -> Progress<'_> {
@@ -137,11 +191,16 @@ impl Messages {
         self.calls.lose(now, &mut self.core);
     }
 
-    /// Call this when a program begins to wait for requests of these kinds. `leadership` is as in
-    /// [`next_request`](Self::next_request).
-    pub(crate) fn start_waiting(&mut self, now: Instant, kinds: Kinds, leadership: Option<u64>) {
+    /// Call this when a program begins to wait for requests of these kinds.
+    pub(crate) fn start_waiting<const N: usize>(
+        &mut self,
+        node: &mut Node<N>,
+        now: &Now,
+        kinds: Kinds,
+    ) {
+        node.start_messages(&mut self.core);
         self.inbox.start_waiting(kinds);
-        self.inbox.run(now, leadership, &mut self.core, &mut self.stats);
+        self.inbox.run(now.mono, leadership(node, now), &mut self.core, &mut self.stats);
     }
 
     /// Call this when a program stops waiting. If `comes_back` is true, the program will soon wait again, so it still
@@ -150,19 +209,16 @@ impl Messages {
         self.inbox.stop_waiting(now, kinds, comes_back);
     }
 
-    /// Gives a program its next request of these kinds. Returns the number of the request.
-    ///
-    /// - `leadership` is the fencing token of this node if it leads. Requests that this node took in an earlier
-    ///   leadership go back to their senders, unless a program already has them.
-    /// - `comes_back` is true if the program first answers this request, and then waits for the next one.
-    pub(crate) fn next_request(
+    /// Gives a program its next request of these kinds, and returns the number of the request. `comes_back` is true if
+    /// the program first answers this request, and then waits for the next one.
+    pub(crate) fn next_request<const N: usize>(
         &mut self,
-        now: Instant,
+        node: &Node<N>,
+        now: &Now,
         kinds: Kinds,
-        leadership: Option<u64>,
         comes_back: bool,
     ) -> Option<u64> {
-        self.inbox.next(now, kinds, leadership, comes_back, &mut self.stats)
+        self.inbox.next(now.mono, kinds, leadership(node, now), comes_back, &mut self.stats)
     }
 
     /// The request with this number, which a program has got. `None` if it is already answered, or the time for an
@@ -193,17 +249,22 @@ impl Messages {
         self.core.poll_timeout().min(self.calls.poll_timeout()).min(self.inbox.poll_timeout())
     }
 
-    /// Whether a program has ever waited for requests. If not, [`run`](Self::run) ignores `leadership`.
-    pub(crate) const fn was_used_by_programs(&self) -> bool {
-        self.inbox.is_used
+    /// Takes answers and requests from the core. Returns whether anything has changed for a client.
+    pub(crate) fn run<const N: usize>(&mut self, node: &Node<N>, now: &Now) -> bool {
+        let Self { core, calls, inbox, stats, .. } = self;
+        calls.run(now.mono, core, stats)
+            | (inbox.is_used && inbox.run(now.mono, leadership(node, now), core, stats))
     }
+}
 
-    /// Takes answers and requests from the core. Returns whether anything has changed for a client. `leadership` is as
-    /// in [`next_request`](Self::next_request).
-    pub(crate) fn run(&mut self, now: Instant, leadership: Option<u64>) -> bool {
-        let has_answers = self.calls.run(now, &mut self.core, &mut self.stats);
-        self.inbox.run(now, leadership, &mut self.core, &mut self.stats) | has_answers
-    }
+/// The fencing token of this node, if it leads.
+fn leadership<const N: usize>(node: &Node<N>, now: &Now) -> Option<u64> {
+    node.leader(now.mono, now.window).own_token()
+}
+
+/// Whether the member has all of these tags, which commas separate.
+pub(crate) fn has_tags(member: &Member<'_>, tags: &str) -> bool {
+    tags.split(',').all(|tag| tag.is_empty() || member.tags.split(',').any(|own| own == tag))
 }
 
 /// Kinds of requests, one bit each.

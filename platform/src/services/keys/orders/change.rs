@@ -14,6 +14,8 @@ use midge::{Address, Instant, Member};
 
 use super::choice::{Choice, Version};
 use super::question::{Question, Report};
+use crate::services::messages::TOO_MANY_CALLS;
+use crate::services::refusal::{Cause, Refusal};
 
 /// How many objections the operator sees. Further ones are only counted.
 const NAMED: usize = 8;
@@ -109,6 +111,31 @@ pub(crate) enum End {
     Outvoted,
     /// Nothing has changed, because this agent has too many requests.
     Busy,
+}
+
+impl End {
+    /// How many members have stored the new choice, or why the change has failed.
+    pub(crate) const fn result(self) -> Result<u32, Refusal> {
+        let (cause, why) = match self {
+            Self::Done(stored) => return Ok(stored),
+            Self::Busy => return Err(TOO_MANY_CALLS),
+            Self::Refused => (Cause::Conflict, "nothing has changed"),
+            Self::Unknown => (
+                Cause::NotFound,
+                "no member has this key; see midge key list. To add a new key, write it to the key file of each \
+                 node, and wait 10 s",
+            ),
+            Self::Removed => (
+                Cause::Conflict,
+                "this key was removed, and no member accepts it any more; make another one with midge keygen",
+            ),
+            Self::Outvoted => (
+                Cause::Conflict,
+                "somebody else has changed the keys at the same time; see midge key list",
+            ),
+        };
+        Err(Refusal::new(cause, why))
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use midge::{Address, Duration, Instant, Node};
 
 use super::question::{Question, Report};
-use super::{ANSWER_TIMEOUT, KeyOrders, Version, random, read_answers};
+use super::{KeyOrders, Version, random, read_answers, request};
 use crate::services::messages::Messages;
 
 /// How long a node waits before it asks the next member.
@@ -119,9 +119,7 @@ impl KeyOrders {
         question: &Question,
         brings_choice: bool,
     ) -> bool {
-        node.start_messages(&mut messages.core);
-        let member = [member].into_iter();
-        let call = messages.ask_agents(now, member, &question.encode(), ANSWER_TIMEOUT);
+        let call = request::ask(now, node, messages, question, &|it| it.address == member);
         self.contact.call = call.ok().map(|number| (number, brings_choice));
         self.contact.call.is_some()
     }

@@ -33,12 +33,12 @@ pub(crate) use change::{Change, EXCLUDED, End, Excluded, Objection, Objections, 
 pub use choice::{Choice, Version};
 use contact::Contact;
 pub use question::{Question, Report};
-pub(crate) use request::ask_all;
-use request::{ANSWER_TIMEOUT, answer_timeout, ask, read_answers};
+use request::{answer_timeout, ask, read_answers};
 use store::Store;
 
 use super::{Reader, log_sealing};
 use crate::services::messages::Messages;
+use crate::services::refusal::{Cause, Refusal, check_running};
 use crate::sys::helper;
 use crate::sys::logger::say;
 use crate::sys::os::{self, Reason};
@@ -177,18 +177,45 @@ impl KeyOrders {
         self.is_on
     }
 
-    /// Begins a change on all members but the excluded ones, and returns its number. Returns `None` while another
-    /// change is under way, or while the result of that change is kept for its client.
-    pub(crate) fn begin(&mut self, now: Instant, wish: Wish, excluded: Excluded) -> Option<u32> {
+    /// Whether this agent can ask members about keys.
+    pub(crate) fn check<const N: usize>(&self, node: &Node<N>) -> Result<(), Refusal> {
+        if !self.is_on() {
+            let why = "this agent has no key: start it with --key-file";
+            return Err(Refusal::new(Cause::Conflict, why));
+        }
+        check_running(node)
+    }
+
+    /// Asks all live members for a [`Report`]. Returns the number of the request in `messages`.
+    pub(crate) fn list<const N: usize>(
+        &self,
+        node: &mut Node<N>,
+        now: Instant,
+        messages: &mut Messages,
+    ) -> Result<u32, Refusal> {
+        self.check(node)?;
+        ask(now, node, messages, &Question::Report, &|_| true)
+    }
+
+    /// Begins a change on all members but the excluded ones, and returns its number.
+    pub(crate) fn begin(
+        &mut self,
+        now: Instant,
+        wish: Wish,
+        excluded: Excluded,
+    ) -> Result<u32, Refusal> {
         if let Some(change) = &self.change
             && change.end().is_none_or(|(_, at)| now < at + RESULT_LIFETIME)
         {
-            return None;
+            return Err(Refusal::new(
+                Cause::Busy,
+                "this agent is changing keys already; try again",
+            ));
         }
         self.last_number = self.last_number.wrapping_add(1);
         let versions = [self.newest(), self.newest_or_reserved(now)];
         self.change = Some(Change::new(wish, excluded, self.last_number, versions, random()));
-        Some(self.last_number)
+        Ok(self.last_number)
     }
 
     pub(crate) fn change(&self, number: u32) -> Option<&Change> {

@@ -1,10 +1,11 @@
 //! Asks the live members a [`Question`], and reads their answers.
 
-use midge::message::{CallError, Failure};
+use midge::message::{Failure, Kind};
 use midge::{Address, Duration, Instant, Member, Node};
 
 use super::question::{Question, Report};
 use crate::services::messages::{Messages, Progress};
+use crate::services::refusal::Refusal;
 
 /// How long an agent has to answer, if it is the only one that is asked.
 pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -13,19 +14,6 @@ pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// at a time, so it has 320 ms for each group of 64. That is enough for two round trips of 160 ms: one to connect, and
 /// one to ask.
 const TIME_PER_MEMBER: Duration = Duration::from_millis(5);
-
-/// Asks all live members, this node included. Returns the number of the request.
-///
-/// # Errors
-/// Too many requests of this agent are still open.
-pub(crate) fn ask_all<const N: usize>(
-    now: Instant,
-    node: &mut Node<N>,
-    messages: &mut Messages,
-    question: &Question,
-) -> Result<u32, CallError> {
-    ask(now, node, messages, question, &|_| true)
-}
 
 pub(super) fn answer_timeout<const N: usize>(node: &Node<N>) -> Duration {
     let live = node.members(0).filter(|(_, member)| member.is_live()).count();
@@ -38,12 +26,8 @@ pub(super) fn ask<const N: usize>(
     messages: &mut Messages,
     question: &Question,
     is_asked: &dyn Fn(&Member<'_>) -> bool,
-) -> Result<u32, CallError> {
-    node.start_messages(&mut messages.core);
-    let timeout = answer_timeout(node);
-    let live = node.members(0).filter(|(_, member)| member.is_live() && is_asked(member));
-    let live = live.map(|(_, member)| member.address);
-    messages.ask_agents(now, live, &question.encode(), timeout)
+) -> Result<u32, Refusal> {
+    messages.call(node, now, Kind::Driver, is_asked, &question.encode(), answer_timeout(node))
 }
 
 /// Passes each new answer or failure to `take`. Returns whether the request is over. If this agent ends the request
@@ -60,7 +44,7 @@ pub(super) fn read_answers<const N: usize>(
         match messages.progress(number) {
             Progress::Waits => return false,
             Progress::Over => break,
-            Progress::TooSlow | Progress::Lost => {
+            Progress::Cut(_) => {
                 take(node.status().own.address, Err(Failure::Lost));
                 break;
             }

@@ -1,9 +1,11 @@
 use std::os::fd::AsFd;
 
+use midge::council::Now;
 use midge::limits::MTU_BYTES;
 use midge::seal::{Key, Sealing, XChaCha20Poly1305};
 use midge::{Address, Config};
 
+use super::request::ANSWER_TIMEOUT;
 use super::*;
 use crate::services::messages::Kinds;
 
@@ -34,22 +36,22 @@ fn messages_arrive_while_the_state_directory_hangs() {
         let mut both = node.with_messages(&mut messages.core);
         both.handle_timeout(now);
         while both.poll_transmit(now, &mut [0; MTU_BYTES]).is_some() {}
-        messages.run(now, None);
+        messages.run(node, &Now { mono: now, window: None });
         let _ = orders.run(now, &poll, directory, node, messages);
     };
     let question = Question::Adopt(Choice { version: Version::NONE.next(1), ..Choice::NONE });
     for _ in 0..QUESTIONS + 4 {
-        let asked = messages.ask_agents(now, [own].into_iter(), &question.encode(), ANSWER_TIMEOUT);
+        let asked = ask(now, &mut node, &mut messages, &question, &|_| true);
         run(now, &mut node, &mut messages);
         now += Duration::from_secs(60);
         run(now, &mut node, &mut messages);
         messages.end_call(now, asked.unwrap());
     }
-    messages.start_waiting(now, Kinds::ALL, None);
-    let receivers = Some([own].into_iter());
-    messages.call(now, receivers, b"hi", Duration::from_secs(10)).unwrap();
+    let clocks = Now { mono: now, window: None };
+    messages.start_waiting(&mut node, &clocks, Kinds::ALL);
+    messages.broadcast(&mut node, now, "", b"hi", Duration::from_secs(10)).unwrap();
     run(now, &mut node, &mut messages);
-    assert!(messages.next_request(now, Kinds::ALL, None, false).is_some());
+    assert!(messages.next_request(&node, &clocks, Kinds::ALL, false).is_some());
 }
 
 #[test]
