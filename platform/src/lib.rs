@@ -145,6 +145,8 @@ unsafe fn begin(
     arguments: *const *const c_char,
     environment: *const *const c_char,
 ) -> (Strings, Strings) {
+    sys::image::protect_constants();
+    sys::crash::report_crashes();
     os::open_standard_files();
     os::survive_failed_writes();
     // SAFETY: the conditions of this function include those of `Strings::new`.

@@ -1,9 +1,11 @@
 //! What the operating system provides: files, sockets, signals, and waiting for events.
 
 pub mod arena;
+pub(crate) mod crash;
 pub(crate) mod files;
 pub(crate) mod group;
 pub(crate) mod helper;
+pub(crate) mod image;
 pub(crate) mod lines;
 pub(crate) mod logger;
 pub(crate) mod os;
