@@ -13,33 +13,45 @@ use crate::{Result, stack};
 /// The time limit for each step. A step takes this long only if something is broken.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// The memory of a running agent, in bytes.
-pub(crate) struct Usage {
-    /// Resident pages, including those of the program file. They are counted when three agents know each other.
-    pub(crate) resident: u64,
-    /// Like `resident`, but each shared page is divided by the number of processes that have it.
-    pub(crate) proportional: u64,
-    /// Resident pages that do not come from a file.
-    pub(crate) anonymous: u64,
-    /// The most stack that the agent has used. It is measured after many kinds of requests, and after another agent has
-    /// crashed and a third one has left.
-    pub(crate) stack: u64,
+/// Within this time, a node does each of its periodic tasks at least once.
+const PERIODIC_WORK: Duration = Duration::from_secs(5);
+
+/// A variable of the environment, with its value.
+type Variable = (&'static str, &'static str);
+const SEALED: Variable = ("MIDGE_KEY", "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=");
+const UNSEALED: Variable = ("MIDGE_SEAL", "off");
+
+/// The resident memory of an idle one of three sealed voters, and the part of it that comes from no file, in bytes.
+pub(crate) fn memory_of_voter(program: &str) -> Result<(u64, u64)> {
+    let folder = Folder::new()?;
+    // No other run has these addresses.
+    let [_, _, high, low] = std::process::id().to_be_bytes();
+    let addresses = [1, 2, 3].map(|node| format!("127.{high}.{low}.{node}:16434"));
+    let start = |address: &String| {
+        let mut command = Command::new(program);
+        command.args(["agent", "--name", address.trim_end_matches(":16434"), "--bind", address]);
+        command.args(["--bootstrap-members", &addresses.join(","), "--state-dir"]);
+        command.arg(folder.0.join(format!("{address}.state")));
+        Agent::run(command, &folder, address, SEALED)
+    };
+    let voters = addresses.iter().map(start).collect::<Result<Vec<_>>>()?;
+    until("three voters are ready", || voters.iter().all(|voter| voter.get("/readyz").is_ok()))?;
+    thread::sleep(PERIODIC_WORK);
+    Ok((voters[0].memory("VmRSS:")?, voters[0].memory("RssAnon:")?))
 }
 
-pub(crate) fn measure(program: &str) -> Result<Usage> {
+/// The most stack that an agent has used after many kinds of requests, a crash of another agent, and the leave of a
+/// third one. With a key, only root could read its stack in `/proc`.
+pub(crate) fn stack(program: &str) -> Result<u64> {
     let folder = Folder::new()?;
-    let mut agents = vec![Agent::start(program, &folder, "a", None)?];
+    let mut agents = vec![Agent::start(program, &folder, "a", None, UNSEALED)?];
     until("the first agent answers", || agents[0].live() == 1)?;
     let seed = agents[0].get("/v1/members?quiet=1")?.trim().to_string();
     for name in ["b", "c"] {
-        agents.push(Agent::start(program, &folder, name, Some(&seed))?);
+        agents.push(Agent::start(program, &folder, name, Some(&seed), UNSEALED)?);
     }
     until("three agents agree", || agents.iter().all(|agent| agent.live() == 3))?;
-    let first = &agents[0];
-    let memory = fs::read_to_string(format!("/proc/{}/smaps_rollup", first.process.id()))
-        .map_err(|e| format!("smaps_rollup: {e}"))?;
-
-    first.use_common_features()?;
+    agents[0].use_common_features()?;
     // Dropping an agent kills it, which is a crash for the others.
     agents.pop();
     agents[1].ask("POST", "/v1/leave")?;
@@ -47,24 +59,19 @@ pub(crate) fn measure(program: &str) -> Result<Usage> {
     let counts = |state: &str| first.listed(&format!("quiet=1&state={state}"));
     until("a crash and a leave are known", || counts("failed") == 1 && counts("left") == 1)?;
     first.use_common_features()?;
-    Ok(Usage {
-        resident: field(&memory, "Rss:")?,
-        proportional: field(&memory, "Pss:")?,
-        anonymous: field(&memory, "Anonymous:")?,
-        stack: stack::of_process(first.process.id())?,
-    })
+    stack::of_process(first.process.id())
 }
 
 /// The resident memory of a `midge-mini` that has joined an agent, in bytes.
 pub(crate) fn resident_of_mini(program: &str, mini: &str) -> Result<u64> {
     let folder = Folder::new()?;
-    let agent = Agent::start(program, &folder, "a", None)?;
+    let agent = Agent::start(program, &folder, "a", None, SEALED)?;
     until("the agent answers", || agent.live() == 1)?;
     let seed = agent.get("/v1/members?quiet=1")?.trim().to_string();
     let mut command = Command::new(mini);
     command.args(["--bind", "127.0.0.1:0", "--cluster", "size-report", "--period", "200"]);
-    command.args(["--name", "mini", "--join", &seed, "--api"]).arg(folder.0.join("mini"));
-    let mini = Agent::run(command, &folder, "mini")?;
+    command.args(["--name", "mini", "--join", &seed]);
+    let mini = Agent::run(command, &folder, "mini", SEALED)?;
     until("the mini joins", || agent.live() == 2)?;
     let listed = || {
         let mut text = String::new();
@@ -72,17 +79,15 @@ pub(crate) fn resident_of_mini(program: &str, mini: &str) -> Result<u64> {
         read.map_or(0, |_| text.matches(" alive ").count())
     };
     until("the mini lists both nodes", || listed() == 2)?;
-    // Within this time, the mini runs each of its periodic tasks at least once.
-    thread::sleep(Duration::from_secs(5));
-    let memory = fs::read_to_string(format!("/proc/{}/smaps_rollup", mini.process.id()));
-    field(&memory.map_err(|e| format!("smaps_rollup: {e}"))?, "Rss:")
+    thread::sleep(PERIODIC_WORK);
+    mini.memory("VmRSS:")
 }
 
-/// Returns the size in the line `name` of `smaps_rollup`, in bytes.
+/// Returns the size in the line `name` of `/proc/PID/status`, in bytes.
 fn field(memory: &str, name: &str) -> Result<u64> {
     let line = memory.lines().find_map(|line| line.strip_prefix(name));
     let size = line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok());
-    size.map(|kib| kib * 1024).ok_or(format!("smaps_rollup without {name}"))
+    size.map(|kib| kib * 1024).ok_or(format!("status without {name}"))
 }
 
 fn until(what: &str, mut is_true: impl FnMut() -> bool) -> Result<()> {
@@ -128,23 +133,39 @@ impl Drop for Agent {
 }
 
 impl Agent {
-    fn start(program: &str, folder: &Folder, name: &str, seed: Option<&str>) -> Result<Self> {
+    fn start(
+        program: &str,
+        folder: &Folder,
+        name: &str,
+        seed: Option<&str>,
+        seal: Variable,
+    ) -> Result<Self> {
         let mut command = Command::new(program);
         command.args(["agent", "--bind", "127.0.0.1:0", "--cluster", "size-report"]);
-        command.args(["--period", "200", "--name", name, "--api"]).arg(folder.0.join(name));
+        command.args(["--period", "200", "--name", name]);
         seed.map(|seed| command.args(["--join", seed]));
-        Self::run(command, folder, name)
+        Self::run(command, folder, name, seal)
     }
 
     /// Starts a command. Its API socket is the file `name` in the folder.
-    fn run(mut command: Command, folder: &Folder, name: &str) -> Result<Self> {
+    fn run(mut command: Command, folder: &Folder, name: &str, seal: Variable) -> Result<Self> {
         let (api, log) = (folder.0.join(name), folder.0.join(format!("{name}.log")));
-        // With a key, only root could read the memory of the process in `/proc`.
-        command.arg("--seal=off").env_clear().stdin(Stdio::null()).stdout(Stdio::null());
+        command
+            .arg("--api")
+            .arg(&api)
+            .env_clear()
+            .envs([seal])
+            .stdin(Stdio::null())
+            .stdout(Stdio::null());
         command.stderr(File::create(&log).map_err(|e| e.to_string())?);
         let program = command.get_program().display().to_string();
         let process = command.spawn().map_err(|e| format!("{program}: {e}"))?;
         Ok(Self { process, api, log })
+    }
+
+    fn memory(&self, name: &str) -> Result<u64> {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.process.id()));
+        field(&status.map_err(|e| format!("status: {e}"))?, name)
     }
 
     /// The number of live members that the agent lists; 0 if the agent does not answer.
@@ -222,14 +243,14 @@ mod tests {
 
     #[test]
     fn fields_are_read_in_bytes() {
-        let memory = "55d0-7ffe ---p 00000000 00:00 0  [rollup]\nRss:  296 kB\nPss_Anon: 4 kB\n";
-        assert_eq!(field(memory, "Rss:"), Ok(296 * 1024));
-        assert_eq!(field(memory, "Pss:"), Err("smaps_rollup without Pss:".into()));
+        let memory = "Name:\tmidge\nVmRSS:\t  296 kB\n";
+        assert_eq!(field(memory, "VmRSS:"), Ok(296 * 1024));
+        assert_eq!(field(memory, "RssAnon:"), Err("status without RssAnon:".into()));
     }
 
     #[test]
     fn a_program_that_does_not_start_is_an_error() {
-        let error = measure("/nonexistent/midge").map(drop).unwrap_err();
+        let error = stack("/nonexistent/midge").map(drop).unwrap_err();
         assert!(error.starts_with("/nonexistent/midge: "), "{error}");
     }
 }

@@ -30,11 +30,18 @@ pub(crate) fn seals(name: &str) -> bool {
         "poly1305",
         "universal_hash",
     ];
-    const MODULES: [&str; 2] = ["midge::seal::", "midge::member::sealing::"];
-    let is_in_module =
-        |path: String| MODULES.iter().any(|name| path.trim_start_matches('<').starts_with(name));
     of_symbol(name).is_some_and(|owner| CRATES.contains(&owner.as_str()))
-        || path_of_symbol(name).is_some_and(is_in_module)
+        || is_in(&["midge::seal::", "midge::member::sealing::"], name)
+}
+
+/// Whether a function reads ClockBound or the monotonic clock.
+pub(crate) fn reads_clock(name: &str) -> bool {
+    is_in(&["midge::clockbound::", "midge_agent::clock::"], name)
+}
+
+fn is_in(modules: &[&str], name: &str) -> bool {
+    let path = path_of_symbol(name).unwrap_or_default();
+    modules.iter().any(|module| path.trim_start_matches('<').starts_with(module))
 }
 
 fn demangled(name: &str) -> Option<rustc_demangle::Demangle<'_>> {
@@ -94,7 +101,7 @@ mod tests {
     #[test]
     fn paths_of_variables_have_no_hashes() {
         let name = ".bss._RNvNtCsdpmFal1ZTxz_11midge_agent5agent4NODE";
-        assert_eq!(path_of_symbol(name).as_deref(), Some("midge_agent::runtime::NODE"));
+        assert_eq!(path_of_symbol(name).as_deref(), Some("midge_agent::agent::NODE"));
         assert_eq!(path_of_symbol("COMMON"), None);
     }
 

@@ -32,13 +32,6 @@ pub(crate) fn parse(text: &str) -> Result<Figures> {
     Ok(figures)
 }
 
-/// Converts the name of a section or a crate to a part of a key: `.data.rel.ro` becomes
-/// `data-rel-ro`.
-pub(crate) fn key(name: &str) -> String {
-    let plain = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
-    name.trim_matches(['.', '(', ')']).chars().map(plain).collect()
-}
-
 /// Formats a number with groups of three digits: 98,304.
 pub(crate) fn grouped(value: u64) -> String {
     let digits = value.to_string();
@@ -61,13 +54,6 @@ mod tests {
         assert_eq!(parse("a = 1\nb"), Err("line 2: not `key = bytes`".into()));
         assert_eq!(parse("a = many"), Err("line 1: not a number".into()));
         assert_eq!(parse("a = 1\na = 2"), Err("line 2: a is there twice".into()));
-    }
-
-    #[test]
-    fn names_become_parts_of_keys() {
-        assert_eq!(key(".data.rel.ro"), "data-rel-ro");
-        assert_eq!(key("(start files)"), "start-files");
-        assert_eq!(key("midge_agent"), "midge_agent");
     }
 
     #[test]

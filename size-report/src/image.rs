@@ -5,7 +5,6 @@ use std::fmt;
 
 use object::{Object, ObjectSection, ObjectSymbol, SectionFlags, SectionKind, elf};
 
-use crate::figures::{Figures, key};
 use crate::{Result, crates, map};
 
 /// The report lists the variables that start as zero and have at least this many bytes.
@@ -51,6 +50,8 @@ pub(crate) struct Image {
     shares: BTreeMap<String, Share>,
     /// The size of the code that seals datagrams: it encrypts and authenticates them.
     sealing_bytes: u64,
+    /// The size of the code that reads clocks.
+    clock_bytes: u64,
     /// The names and sizes of variables that start as zero.
     statics: Vec<(String, u64)>,
     /// Whether this is firmware. Firmware has budgets for flash and RAM. A program has a budget for its file.
@@ -73,6 +74,7 @@ impl Image {
             sections,
             shares: BTreeMap::new(),
             sealing_bytes: 0,
+            clock_bytes: 0,
             statics: Vec::new(),
             is_firmware: file.architecture() == object::Architecture::Arm,
         };
@@ -127,6 +129,9 @@ impl Image {
         if place == Place::Code && crates::seals(name) {
             self.sealing_bytes += bytes;
         }
+        if place == Place::Code && crates::reads_clock(name) {
+            self.clock_bytes += bytes;
+        }
         let share = self.shares.entry(owner).or_default();
         match place {
             Place::Code => share.code_bytes += bytes,
@@ -150,26 +155,6 @@ impl Image {
         self.bytes_in(&[Place::Variables, Place::Zeros])
     }
 
-    /// The bytes of each section and each crate. Each key starts with `name`.
-    pub(crate) fn shares(&self, name: &str) -> Figures {
-        let mut figures = Figures::new();
-        for section in self.sections.iter().filter(|s| s.place != Place::Unloaded && s.bytes > 0) {
-            *figures.entry(format!("{name}.section.{}", key(&section.name))).or_default() +=
-                section.bytes;
-        }
-        for (owner, share) in &self.shares {
-            let parts = [
-                ("code", share.code_bytes),
-                ("constants", share.constants_bytes),
-                ("zeros", share.zeros_bytes),
-            ];
-            for (part, bytes) in parts.into_iter().filter(|(_, bytes)| *bytes > 0) {
-                figures.insert(format!("{name}.crate.{}.{part}", key(owner)), bytes);
-            }
-        }
-        figures
-    }
-
     /// The values that have a budget.
     pub(crate) fn values(&self, name: &str) -> Vec<(String, u64)> {
         if self.is_firmware {
@@ -183,13 +168,11 @@ impl Image {
                 (format!("{name}.sealing"), self.sealing_bytes),
             ]
         } else {
-            let mut values = vec![(format!("{name}.file"), self.file_bytes)];
-            // Only the small binaries have a budget for sealing. The encryption code of `static` is larger, because it
-            // can also use vector instructions.
-            if matches!(name, "tiny" | "mini") {
-                values.push((format!("{name}.sealing"), self.sealing_bytes));
-            }
-            values
+            vec![
+                (format!("{name}.file"), self.file_bytes),
+                (format!("{name}.sealing"), self.sealing_bytes),
+                (format!("{name}.clock"), self.clock_bytes),
+            ]
         }
     }
 }

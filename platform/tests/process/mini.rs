@@ -26,7 +26,9 @@ use crate::late_network::in_network;
 use crate::sealing::key_file;
 
 pub(crate) fn program() -> &'static Path {
-    Path::new(env!("CARGO_BIN_EXE_midge-mini"))
+    static GIVEN: std::sync::LazyLock<Option<std::ffi::OsString>> =
+        std::sync::LazyLock::new(|| std::env::var_os("MIDGE_MINI_BIN"));
+    GIVEN.as_ref().map_or(Path::new(env!("CARGO_BIN_EXE_midge-mini")), Path::new)
 }
 
 /// Runs `midge-mini` to its end.

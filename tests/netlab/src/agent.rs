@@ -17,6 +17,9 @@ use crate::network::Host;
 use crate::usage::{self, Memory, Usage};
 use crate::{etcd, last_lines, serf};
 
+/// The key of midge and serf. Their network exists only for one run.
+const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
+
 /// The live members that an agent knows, including itself: their addresses, sorted.
 pub type View = Vec<Ipv4Addr>;
 
@@ -54,13 +57,13 @@ impl Kind {
     }
 
     /// Returns the command that starts an agent. Its settings are the program's defaults, except that foca, serf and
-    /// etcd log only warnings or errors, and that midge does not encrypt, like the others. The field [`Agent::base`] explains `base`.
+    /// etcd log only warnings or errors, and that midge and serf encrypt. The field [`Agent::base`] explains `base`.
     fn command(&self, own: Ipv4Addr, seed: Option<Ipv4Addr>, base: &Path) -> Command {
         let mut command = Command::new(self.program());
         command.env_clear();
         match self {
             Self::Midge(_) => {
-                command.env("MIDGE_SEAL", "off");
+                command.env("MIDGE_KEY", KEY);
                 command.arg("agent").args(["--name", &format!("node{}", own.octets()[3])]);
                 command.args(["--bind", &own.to_string()]).arg("--api").arg(base);
                 command.args(seed.iter().flat_map(|seed| ["--join".into(), seed.to_string()]));
@@ -74,6 +77,7 @@ impl Kind {
             }
             Self::Serf(_) => {
                 command.args(["agent", "-log-level=warn", &format!("-node={own}")]);
+                command.arg(format!("-encrypt={KEY}"));
                 command.arg(format!("-bind={own}")).arg(format!("-rpc-addr={own}:{}", serf::PORT));
                 command.args(seed.iter().map(|seed| format!("-retry-join={seed}")));
             }
@@ -114,6 +118,9 @@ impl Agent {
         let path = directory.join(format!("{address}.log"));
         let log = File::options().create(true).append(true).open(&path)?;
         let mut command = kind.command(address, (seed != address).then_some(seed), &base);
+        if more.iter().any(|argument| argument == "--seal=off") {
+            command.env_remove("MIDGE_KEY");
+        }
         command.args(more).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let child = node.spawn(&mut command).map_err(|error| {
             io::Error::other(format!("{}: {error}", command.get_program().display()))

@@ -1,4 +1,4 @@
-//! Writes the results of benchmarks into documents, such as `docs/peers.md`.
+//! Writes the results of benchmarks into documents, such as `docs/numbers.md`.
 
 use std::env;
 use std::error::Error;
@@ -53,18 +53,9 @@ pub fn describe_setup(kinds: &[Kind]) -> Result<String, Box<dyn Error>> {
             Kind::Etcd(program) => (program, first_line(program, "--version")?),
         };
         let bytes = fs::metadata(program)?.len();
-        let profile = cargo_profile(program);
-        let build = profile.map(|profile| format!(" ({profile} build)")).unwrap_or_default();
-        let _ =
-            writeln!(text, "- {}: {version}{build}, a file of {} kB", kind.name(), bytes / 1000);
+        let _ = writeln!(text, "- {}: {version}, a file of {} kB", kind.name(), bytes / 1000);
     }
     Ok(text)
-}
-
-/// Returns the Cargo profile of a program, `tiny` or `release`, from the name of its folder; `None` for other names.
-fn cargo_profile(program: &Path) -> Option<&str> {
-    let folder = program.parent()?.file_name()?.to_str()?;
-    ["tiny", "release"].into_iter().find(|profile| *profile == folder)
 }
 
 /// Returns the first line that a program prints.

@@ -30,6 +30,8 @@ const MAX_GROWTH_KIB: u64 = 16;
 /// - Each agent must reject all datagrams that it reads, except for valid hellos. It must count each rejected datagram
 ///   under the right reason.
 pub(crate) fn flood(cluster: &mut Cluster, quick: bool) -> Outcome {
+    // With a key, agents would reject all of these datagrams for the same reason.
+    cluster.extra_arguments.push("--seal=off".into());
     cluster.form(NODES)?;
     let all = cluster.addresses();
     let socket = cluster.network.socket()?;

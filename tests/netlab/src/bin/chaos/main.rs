@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! make chaos                everything, more than an hour
-//! make chaos QUICK=1        the short form that CI runs, a minute
+//! make chaos QUICK=1        a short form, a minute
 //! make chaos ONLY=pause     one scenario
 //! ```
 //!

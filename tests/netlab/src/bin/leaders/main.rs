@@ -2,7 +2,7 @@
 //! memory they need while idle.
 //!
 //! ```text
-//! make bench-etcd            everything, about 6 minutes; writes docs/peers.md
+//! make bench-etcd            everything, about 6 minutes; writes docs/numbers.md
 //! make bench-etcd QUICK=1    a smoke test of about a minute; writes nothing
 //! ```
 
@@ -69,8 +69,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("{table}");
     if !quick {
         let text = format!("{}\n{table}", document::describe_setup(&kinds)?);
-        document::replace("docs/peers.md", "make bench-etcd", &text)?;
-        print!("{}", numbers(&clusters));
+        document::replace("docs/numbers.md", "make bench-etcd", &text)?;
     }
     drop(clusters);
     work.remove();
@@ -136,23 +135,4 @@ fn table(clusters: &[Cluster]) -> String {
         );
     }
     text
-}
-
-/// The lines for docs/numbers.md.
-fn numbers(clusters: &[Cluster]) -> String {
-    let [midge, etcd] = clusters else { return String::new() };
-    let (taken, slowest) =
-        (median(&midge.leaderless), midge.leaderless[midge.leaderless.len() - 1]);
-    let taken = format!(
-        "{}, at most {} of {}; etcd {}",
-        seconds(taken),
-        seconds(slowest),
-        midge.leaderless.len(),
-        seconds(median(&etcd.leaderless))
-    );
-    let file = file!();
-    format!(
-        "numbers: {file}::crash {taken}\nnumbers: {file}::idle {:.0} B/s, etcd {:.0} B/s\n",
-        midge.bytes, etcd.bytes
-    )
 }

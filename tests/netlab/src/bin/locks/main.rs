@@ -1,7 +1,7 @@
 //! Compares the locks of midge with those of etcd: three nodes each, in one run, with the same client.
 //!
 //! ```text
-//! make bench-locks            everything, about 5 minutes; writes docs/peers.md and the README
+//! make bench-locks            everything, about 5 minutes; writes docs/numbers.md
 //! make bench-locks QUICK=1    a smoke test of about a minute; writes nothing
 //! ```
 
@@ -94,9 +94,7 @@ fn main() -> Outcome<()> {
     println!("{table}");
     if !quick {
         let text = format!("{}\n{table}", document::describe_setup(&kinds)?);
-        document::replace("docs/peers.md", "make bench-locks", &text)?;
-        document::replace("README.md", "make bench-locks", &summary(midge, etcd))?;
-        print!("{}", numbers(midge, etcd));
+        document::replace("docs/numbers.md", "make bench-locks", &text)?;
     }
     drop(both);
     work.remove();
@@ -288,51 +286,7 @@ fn table(midge: &Figures, etcd: &Figures) -> String {
         &seconds(&etcd.holder_killed),
         factor,
     );
-    text
-}
-
-/// The lines for the README.
-fn summary(midge: &Figures, etcd: &Figures) -> String {
-    let [one, other] = [midge, etcd].map(|of| milliseconds(median(&of.pairs)));
-    format!(
-        "| three nodes | take and release a lock | 32 clients on one lock | the lock of a dead node passes on |\n\
-         |---|--:|--:|--:|\n\
-         | midge | {one} | {:.0}/s | {:.1} s |\n| etcd | {other} | {:.0}/s | {:.1} s |\n",
-        midge.one_lock,
-        median(&midge.holder_killed).as_secs_f64(),
-        etcd.one_lock,
-        median(&etcd.holder_killed).as_secs_f64(),
-    )
-}
-
-/// The lines for docs/numbers.md.
-fn numbers(midge: &Figures, etcd: &Figures) -> String {
-    let file = file!();
-    let mut text = String::new();
-    let mut line = |check: &str, value: String| {
-        let _ = writeln!(text, "numbers: {file}::{check} {value}");
-    };
-    let [one, other] = [midge, etcd].map(|of| median(&of.pairs));
-    let factor = ratio(other.as_secs_f64(), one.as_secs_f64());
-    line("one_client", format!("{}, etcd {}, 1/{factor}", milliseconds(one), milliseconds(other)));
-    let factor = ratio(midge.own_locks, etcd.own_locks);
-    line(
-        "at_once/names",
-        format!("{:.0}/s, etcd {:.0}/s, {factor}x", midge.own_locks, etcd.own_locks),
-    );
-    let factor = ratio(midge.one_lock, etcd.one_lock);
-    line(
-        "at_once/one_name",
-        format!(
-            "{:.0}/s, etcd {:.0}/s, {factor}x; {:.2}x",
-            midge.one_lock, etcd.one_lock, midge.unfair
-        ),
-    );
-    let times =
-        |one: &[Duration], other: &[Duration]| format!("{}; etcd {}", seconds(one), seconds(other));
-    // The 0 is the number of holders that lost their lock. If one loses it, `kill_leader` returns an error.
-    line("kill_leader", format!("0; {}", times(&midge.leader_killed, &etcd.leader_killed)));
-    line("kill_holder", times(&midge.holder_killed, &etcd.holder_killed));
-    line("transfer", milliseconds(midge.transferred.last().copied().unwrap_or_default()));
+    let longest = milliseconds(midge.transferred.last().copied().unwrap_or_default());
+    row("the slowest lock during a transfer of the leadership", &longest, "-", "-".into());
     text
 }

@@ -1,22 +1,18 @@
 //! Compares midge with serf and foca's example agent, on the same network and in clusters of the same sizes.
 //!
 //! ```text
-//! make bench-peers                everything, about 22 minutes; writes docs/peers.* and README.md
+//! make bench-peers                everything, about 8 minutes; writes docs/numbers.md and README.md
 //! make bench-peers QUICK=1        a smoke test of two minutes; writes nothing
-//! make bench-peers SEALED=1       only the idle traffic with encryption, two minutes; writes nothing
 //! ```
 //!
 //! The agents of a cluster *agree* when each agent lists exactly the running agents as live members. While their
 //! traffic and processor time are measured, the agents get no requests.
 
-mod chart;
 mod report;
 
 use std::env;
 use std::error::Error;
 use std::fs;
-use std::io::Write as _;
-use std::os::unix::fs::OpenOptionsExt;
 use std::thread;
 use std::time::Duration;
 
@@ -42,11 +38,12 @@ struct Plan {
     pause: Duration,
 }
 
+/// serf exchanges its whole table every 30 s, so `idle` is a multiple of that.
 const FULL: Plan = Plan {
-    sizes: &[3, 10, 30],
+    sizes: &[3, 30],
     rounds: 3,
     settle: Duration::from_secs(20),
-    idle: Duration::from_secs(120),
+    idle: Duration::from_secs(60),
     pause: Duration::from_secs(5),
 };
 
@@ -58,23 +55,12 @@ const QUICK: Plan = Plan {
     pause: Duration::from_secs(2),
 };
 
-/// serf exchanges its whole table every 30 s, so `idle` is a multiple of that.
-const SEALED: Plan = Plan { sizes: &[3, 10, 30], rounds: 1, idle: Duration::from_secs(60), ..FULL };
-
-/// The key of the contenders that encrypt, in base64. Their network exists only for this run.
-const KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
-
-const MIDGE_SEALED: &str = "midge sealed";
-const SERF_ENCRYPTED: &str = "serf encrypted";
-
 /// A program to measure, with its options.
 struct Contender<'a> {
     name: &'static str,
     kind: &'a Kind,
     /// Whether the nodes elect a leader. If so, the first node founds a council, and each node has a state directory.
     leader: bool,
-    /// More arguments of each agent.
-    arguments: Vec<String>,
 }
 
 /// The number of voters in a cluster with a leader, whatever the size of the cluster.
@@ -121,14 +107,7 @@ struct Cluster {
 
 fn main() -> Result<(), Box<dyn Error>> {
     let quick = env::args().any(|argument| argument == "--quick");
-    let only_sealed = env::args().any(|argument| argument == "--sealed");
-    let plan = if quick {
-        QUICK
-    } else if only_sealed {
-        SEALED
-    } else {
-        FULL
-    };
+    let plan = if quick { QUICK } else { FULL };
     let kinds = [
         Kind::Midge(program("MIDGE_BIN", "make bench-peers")?),
         Kind::Foca(program("FOCA_BIN", "make bench-peers")?),
@@ -138,37 +117,19 @@ fn main() -> Result<(), Box<dyn Error>> {
     let hosts = plan.sizes.iter().sum::<usize>() as u8;
     let network = Network::new(hosts).inspect_err(|_| work.remove())?;
     let mut all = Vec::new();
-    let key_file = work.path().join("key");
-    let mut file = fs::File::options().create_new(true).write(true).mode(0o600).open(&key_file)?;
-    file.write_all(KEY.as_bytes())?;
     let [midge, foca, serf] = &kinds;
-    let plain = |kind| Contender { name: Kind::name(kind), kind, leader: false, arguments: vec![] };
-    let sealing = vec!["--seal=require".into(), format!("--key-file={}", key_file.display())];
-    let encrypting = vec![format!("-encrypt={KEY}")];
-    let mut contenders = vec![
-        plain(midge),
-        Contender { name: "midge with a leader", leader: true, ..plain(midge) },
-        Contender { name: MIDGE_SEALED, arguments: sealing, ..plain(midge) },
-        plain(foca),
-        plain(serf),
-        Contender { name: SERF_ENCRYPTED, arguments: encrypting, ..plain(serf) },
-    ];
-    contenders.retain(|contender| !only_sealed || !contender.arguments.is_empty());
+    let plain = |kind| Contender { name: Kind::name(kind), kind, leader: false };
+    let with_leader = Contender { name: "midge with a leader", leader: true, ..plain(midge) };
+    let contenders = [plain(midge), with_leader, plain(foca), plain(serf)];
     for contender in contenders {
         all.extend(measure(&contender, &network, &plan, &work)?);
     }
     all.sort_by_key(|figures| figures.nodes);
     work.remove();
     println!("{}", report::table(&all));
-    print!("{}", report::sealed_traffic(&all));
-    if only_sealed {
-        return Ok(());
-    }
     if !quick {
-        print!("{}", report::numbers(&all));
         report::write(&all, &kinds)?;
     }
-    print!("{}", report::missed(&all));
     Ok(())
 }
 
@@ -241,7 +202,7 @@ fn started_at_once(
 ) -> Result<(Cluster, Duration), Box<dyn Error>> {
     let seed = hosts[0].address();
     let start = |host: &Host| {
-        let mut more = contender.arguments.clone();
+        let mut more = Vec::new();
         if contender.leader {
             let state = work.path().join(format!("{}.state", host.address()));
             // An earlier cluster may have left its votes here.
