@@ -61,11 +61,12 @@ use crate::services::locks::Locks;
 use crate::services::messages::Messages;
 use crate::services::tags::Holds;
 
+pub use crate::programs::hooks::HookStats;
 pub use clock::TrueTime;
 pub(crate) use config::CONSTANTS;
 pub(crate) use leave::KEPT_VOTE;
 pub(crate) use stats::Figure;
-pub use stats::{Counters, Hooks as HookStats, LoopStats, SyncStats};
+pub use stats::{Counters, LoopStats, SyncStats};
 pub use summary::VotingStatus;
 
 #[cfg(test)]

@@ -13,19 +13,6 @@ use crate::http::{
 };
 use crate::sys::text::cut;
 
-/// Counters of the programs that `--on-event` runs.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Hooks {
-    /// Programs started, including attempts to start a missing one.
-    pub runs: u64,
-    /// Programs that are missing, or did not end with status 0.
-    pub failed: u64,
-    /// Events skipped because a newer one replaced them.
-    pub merged: u64,
-    /// Events lost because a program fell too far behind.
-    pub lost: u64,
-}
-
 /// Counters of the agent's event loop.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LoopStats {
@@ -84,7 +71,7 @@ pub struct Counters {
     /// Failed writes to the state directory.
     pub state_errors: u32,
     /// Counters of `--on-event`.
-    pub hooks: Hooks,
+    pub hooks: super::HookStats,
     /// Counters of the agent's event loop.
     pub event_loop: LoopStats,
     /// How long the disk takes to store the records for the council.

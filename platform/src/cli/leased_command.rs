@@ -16,9 +16,8 @@ use super::{Failure, client, connection};
 use crate::programs::child::reap_inherited;
 use crate::programs::job::{
     Answer, Certificate, Command, InputPosition, Lease, Loss, Outcome, Silence, Wish, Wrapper,
-    default_start_delay, throttled_periods, wait,
+    default_start_delay, wait,
 };
-use crate::runtime::Memory;
 use crate::sys::logger::{self, complain};
 use crate::sys::os::{self, Reason};
 use crate::sys::socket::{PATH_BYTES, SocketPath};
@@ -93,8 +92,7 @@ impl LeasedCommand {
         let (_socket, path) = connection::connect_to_agent(options)?;
         // A reader of stderr that stalls must not keep midge from starting the command, or from handling signals.
         logger::never_wait();
-        let wrapper = Wrapper::new(Memory::static_addresses())
-            .map_err(|error| cannot_run(&command, error))?;
+        let wrapper = Wrapper::new().map_err(|error| cannot_run(&command, error))?;
         Ok(Self { command, wrapper, path, timeout, delay, is_quiet: true })
     }
 
@@ -131,13 +129,11 @@ impl LeasedCommand {
             let command =
                 Command { variables: &[token.as_c_str(), api.as_c_str()], ..self.command };
             first_position.get_or_insert_with(InputPosition::now).restore();
-            let periods_before = throttled_periods();
             let ended = self.wrapper.run(&command, lease, held).map_err(|error| {
                 lease.release();
                 cannot_run(&command, error)
             });
-            let is_lost = matches!(ended, Ok((Outcome::Lost(_), _)));
-            self.report_delays(is_lost && throttled_periods() > periods_before);
+            self.report_delays();
             match ended? {
                 (Outcome::Exited(status), _) => os::exit(status.into()),
                 (Outcome::Killed(signal), _) => die_of_signal(signal),
@@ -344,15 +340,9 @@ impl LeasedCommand {
         Some((token, certificate))
     }
 
-    /// Warns if midge has been late, or has lost the lease after a CPU limit had paused it.
-    fn report_delays(&self, was_throttled: bool) {
+    /// Warns if midge has been late.
+    fn report_delays(&self) {
         let Self { command, wrapper, .. } = self;
-        if was_throttled {
-            complain(format_args!(
-                "a CPU limit has paused midge together with {command}. So midge may lose the lease, or end the \
-                 command late. Remove the limit, or set it for the command alone"
-            ));
-        }
         if wrapper.overrun() > Duration::ZERO {
             complain(format_args!(
                 "{command} may have run for {} ms after the lease, because the machine has slept, or midge was \
@@ -389,8 +379,7 @@ pub(super) fn die_of_signal(signal: i32) -> ! {
     os::reset_signal(signal);
     // A core dump of midge would be useless.
     os::hide_memory();
-    // SAFETY: all arguments of these system calls are numbers.
-    unsafe { libc::syscall(libc::SYS_kill, libc::getpid(), signal) };
+    os::send_signal(nix::unistd::getpid(), signal);
     // The signal was blocked until now, and takes effect here.
     let _ = SigSet::empty().thread_set_mask();
     // Only the first process of a container gets here, because it cannot kill itself by a signal.

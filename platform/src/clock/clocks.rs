@@ -1,9 +1,9 @@
 //! Reads the clocks that midge needs to compute true time from a segment of ClockBound.
 
 use midge::clockbound::{Layout, Reading};
-use nix::libc;
+use nix::time::ClockId;
 
-use crate::clock::monotonic::clock_ns;
+use crate::sys::monotonic::clock_ns;
 
 /// Reads the clocks that this layout needs. `None` if the layout needs a counter that the processor lacks.
 #[inline]
@@ -12,7 +12,7 @@ pub(super) fn reading(layout: Layout) -> Option<Reading> {
         // `CLOCK_REALTIME` has to be read first. Then a delay between the two readings only makes the window of true
         // time wider.
         Layout::V1 | Layout::V2 => Some(Reading::Clocks {
-            realtime_ns: clock_ns(libc::CLOCK_REALTIME),
+            realtime_ns: clock_ns(ClockId::CLOCK_REALTIME),
             monotonic_coarse_ns: monotonic_coarse_ns(),
         }),
         Layout::V3 => counter().map(Reading::Counter),
@@ -22,7 +22,7 @@ pub(super) fn reading(layout: Layout) -> Option<Reading> {
 /// The times in segments of the layouts `V1` and `V2` are readings of this clock.
 #[inline]
 pub(super) fn monotonic_coarse_ns() -> i64 {
-    clock_ns(libc::CLOCK_MONOTONIC_COARSE)
+    clock_ns(ClockId::CLOCK_MONOTONIC_COARSE)
 }
 
 /// Reads the counter of the processor. The barriers (`lfence`) keep the processor from reading it earlier or later than

@@ -5,16 +5,15 @@
 //! replaces the page with zeroes instead. `docs/decisions/reading-shared-memory.md` has the details and the
 //! alternatives.
 
-use core::hint::spin_loop;
-use core::{mem, ptr};
+use core::ptr;
 use std::ffi::{c_int, c_void};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use nix::libc;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::getpid;
+use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, raise, sigaction};
 
-use crate::sys::os::{Handler, handle_signal, reset_signal, signal_action};
+use crate::sys::os::reset_signal;
 
 /// How many bytes of each page are read. mmap(2) rounds this length up to a whole page.
 pub(super) const GUARDED_BYTES: usize = midge::clockbound::VM_CLOCK_BYTES_MAX;
@@ -25,13 +24,9 @@ const PLACES: usize = 64;
 /// The addresses of the guarded pages; 0 is a free place.
 static PAGES: [AtomicUsize; PLACES] = [const { AtomicUsize::new(0) }; PLACES];
 
-/// Whether a thread has begun to install the handler, and whether the handler is installed. `Once` would add 240 bytes
-/// to the program.
-static INSTALLED: [AtomicBool; 2] = [const { AtomicBool::new(false) }; 2];
-
-/// The handler that SIGBUS had before this one, and the flags of that handler.
-static PRIOR: AtomicUsize = AtomicUsize::new(0);
-static PRIOR_FLAGS: AtomicUsize = AtomicUsize::new(0);
+/// The handler that SIGBUS had before this one. This one is installed only once: a later handler may call it, and the
+/// two must not call each other for ever.
+static PRIOR: OnceLock<SigHandler> = OnceLock::new();
 
 /// While a guard exists, its page reads as zeroes if the file ends before that page.
 #[derive(Debug)]
@@ -40,36 +35,23 @@ pub(super) struct Guard(&'static AtomicUsize);
 impl Guard {
     /// Guards the page that begins at this address; `None` if all places are taken.
     pub(super) fn new(page: *mut u8) -> Option<Self> {
-        let guard = Self::take(&PAGES, page)?;
-        install();
-        Some(guard)
-    }
-
-    fn take(places: &'static [AtomicUsize], page: *mut u8) -> Option<Self> {
+        PRIOR.get_or_init(install);
         let page = page.expose_provenance();
         let try_take = |place: &&AtomicUsize| {
             place.compare_exchange(0, page, Ordering::Relaxed, Ordering::Relaxed).is_ok()
         };
-        places.iter().find(try_take).map(Self)
+        PAGES.iter().find(try_take).map(Self)
     }
 }
 
-/// Installs the handler, but only once. Another library may install its own handler later, which then calls this one.
-/// If this handler were installed again after that, the two would call each other for ever.
-fn install() {
-    let [begun, done] = &INSTALLED;
-    if !begun.swap(true, Ordering::Relaxed) {
-        let [handler, flags, ..] = signal_action(libc::SIGBUS);
-        PRIOR.store(handler, Ordering::Relaxed);
-        PRIOR_FLAGS.store(flags, Ordering::Relaxed);
-        // SAFETY: a signal handler may make system calls and read atomic numbers. `handle` also calls the earlier
-        // handler of this signal, which the system would otherwise call itself.
-        unsafe { handle_signal(libc::SIGBUS, handle) };
-        done.store(true, Ordering::Release);
-    }
-    while !done.load(Ordering::Acquire) {
-        spin_loop();
-    }
+/// Returns the earlier handler. With `SA_ONSTACK`, that one still runs on the alternate stack if there is one.
+fn install() -> SigHandler {
+    let action =
+        SigAction::new(SigHandler::SigAction(handle), SaFlags::SA_ONSTACK, SigSet::empty());
+    // SAFETY: `handle` makes system calls, reads atomic numbers, and calls the earlier handler, which the system would
+    // otherwise call itself.
+    let prior = unsafe { sigaction(Signal::SIGBUS, &action) };
+    prior.map_or(SigHandler::SigDfl, |prior| prior.handler())
 }
 
 impl Drop for Guard {
@@ -86,26 +68,15 @@ extern "C" fn handle(signal: c_int, info: *mut libc::siginfo_t, context: *mut c_
         return;
     }
     // No guarded page caused this signal. So it has the effect that it would have without this handler.
-    let handler = PRIOR.load(Ordering::Relaxed);
-    let function = ptr::with_exposed_provenance::<c_void>(handler);
-    match handler {
+    match PRIOR.get() {
+        Some(SigHandler::SigAction(prior)) => prior(signal, info, context),
+        Some(SigHandler::Handler(prior)) => prior(signal),
         // A signal that a process has sent can be ignored. A fault cannot.
-        libc::SIG_IGN if code <= 0 => return,
-        libc::SIG_DFL | libc::SIG_IGN => reset_signal(signal),
-        _ if PRIOR_FLAGS.load(Ordering::Relaxed) & libc::SA_SIGINFO as usize != 0 => {
-            // SAFETY: `function` was installed as a handler with these arguments.
-            unsafe { mem::transmute::<*const c_void, Handler>(function)(signal, info, context) };
-        }
+        Some(SigHandler::SigIgn) if code <= 0 => {}
         _ => {
-            // SAFETY: `function` was installed as a handler that takes only the number of the signal.
-            unsafe { mem::transmute::<*const c_void, extern "C" fn(c_int)>(function)(signal) };
+            reset_signal(signal);
+            let _ = raise(Signal::SIGBUS);
         }
-    }
-    // `reset_signal` and some earlier handlers restore the default action, which ends the process at the next SIGBUS.
-    // After a fault, the next one comes at once, because the same instruction runs again. A signal that a process has
-    // sent does not come again by itself, so this handler sends it once more.
-    if code != libc::BUS_ADRERR && signal_action(signal)[0] == libc::SIG_DFL {
-        let _ = kill(getpid(), Signal::SIGBUS);
     }
 }
 
@@ -121,22 +92,4 @@ fn replace(place: &AtomicUsize, address: usize) -> bool {
     // page, so it may change at any time.
     let new = unsafe { libc::mmap(page, GUARDED_BYTES, libc::PROT_READ, flags, -1, 0) };
     new == page
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn page_is_refused_while_all_places_are_taken() {
-        static TWO: [AtomicUsize; 2] = [const { AtomicUsize::new(0) }; 2];
-        let page = ptr::without_provenance_mut(1);
-        let first = Guard::take(&TWO, page).expect("it is free");
-        let second = Guard::take(&TWO, page).expect("it is free");
-        assert!(Guard::take(&TWO, page).is_none());
-        drop(first);
-        let third = Guard::take(&TWO, page).expect("it was returned");
-        drop((second, third));
-        assert!(TWO.iter().all(|place| place.load(Ordering::Relaxed) == 0));
-    }
 }

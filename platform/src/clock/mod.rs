@@ -7,9 +7,7 @@ mod clocks;
 pub(crate) mod disruptions;
 mod guard;
 mod marker;
-pub mod monotonic;
 mod page;
-pub(crate) mod steps;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -18,6 +16,7 @@ use core::fmt;
 use midge::clockbound::{Bounded, ClockError, Segment, SegmentError};
 use nix::errno::Errno;
 
+pub use crate::sys::monotonic;
 use crate::sys::os::Reason;
 use disruptions::Markers;
 use marker::Marker;

@@ -2,20 +2,23 @@
 //! or the `VMClock`, which the hypervisor writes.
 
 use core::hint::spin_loop;
-use std::os::fd::{AsRawFd, OwnedFd};
+use core::num::NonZero;
+use core::ptr::NonNull;
+use std::ffi::c_void;
+use std::os::fd::OwnedFd;
 use std::sync::atomic::{AtomicU32, Ordering, fence};
 
-use memmap2::{MmapOptions, MmapRaw};
 use midge::clockbound::{
     GENERATION_OFFSET, SEGMENT_BYTES_MAX, VERSION_OFFSET, VM_CLOCK_SEQUENCE_OFFSET,
 };
 use nix::errno::Errno;
-use nix::libc;
+use nix::libc::{S_IFCHR, S_IFMT, S_IFREG};
+use nix::sys::mman::{MapFlags, ProtFlags, mmap, munmap};
+use nix::sys::stat::fstat;
 
 use super::Cause;
 use super::guard::{GUARDED_BYTES, Guard};
-use crate::sys::files::{open_file, read_metadata};
-use crate::sys::poll::errno;
+use crate::sys::files::open_file;
 
 /// How many times the reader tries to copy a page before it yields the processor. This is usually enough, because a
 /// write takes less than a microsecond.
@@ -54,9 +57,33 @@ pub(super) struct Page {
 struct Mapped {
     // This field comes first, because the guard has to be dropped before the mapping.
     _guard: Guard,
-    map: MmapRaw,
+    map: Mapping,
     file: OwnedFd,
     copy: [u8; GUARDED_BYTES],
+}
+
+/// The first [`GUARDED_BYTES`] of a file, for reading.
+#[derive(Debug)]
+struct Mapping(NonNull<c_void>);
+
+// SAFETY: the mapping is only read, with atomic loads, and any thread may remove it.
+unsafe impl Send for Mapping {}
+// SAFETY: likewise.
+unsafe impl Sync for Mapping {}
+
+impl Mapping {
+    fn new(file: &OwnedFd) -> Result<Self, Errno> {
+        let bytes = const { NonZero::new(GUARDED_BYTES).unwrap() };
+        // SAFETY: the kernel chooses an unused address.
+        unsafe { mmap(None, bytes, ProtFlags::PROT_READ, MapFlags::MAP_SHARED, file, 0) }.map(Self)
+    }
+}
+
+impl Drop for Mapping {
+    fn drop(&mut self) {
+        // SAFETY: references into the mapping borrow from its owner, so none is left.
+        let _ = unsafe { munmap(self.0, GUARDED_BYTES) };
+    }
 }
 
 impl Page {
@@ -69,14 +96,13 @@ impl Page {
     pub(super) fn open(&mut self, path: &str) -> Result<(), Cause> {
         self.close();
         let file = open_file(path)?;
-        match read_metadata(file.as_raw_fd(), c"")?.kind {
-            libc::S_IFREG => {}
-            libc::S_IFCHR if self.kind == Kind::VmClock => {}
+        match fstat(&file)?.st_mode & S_IFMT {
+            S_IFREG => {}
+            S_IFCHR if self.kind == Kind::VmClock => {}
             _ => return Err(Cause::NotAFile),
         }
-        let map = MmapOptions::new().len(GUARDED_BYTES).map_raw_read_only(&file);
-        let map = map.map_err(errno)?;
-        let guard = Guard::new(map.as_mut_ptr()).ok_or(Errno::ENOMEM)?;
+        let map = Mapping::new(&file)?;
+        let guard = Guard::new(map.0.as_ptr().cast()).ok_or(Errno::ENOMEM)?;
         self.mapped = Some(Mapped { _guard: guard, map, file, copy: [0; _] });
         Ok(())
     }
@@ -131,8 +157,7 @@ impl Page {
             if attempt < SPINS {
                 spin_loop();
             } else {
-                // SAFETY: it is a system call without arguments.
-                unsafe { libc::sched_yield() };
+                std::thread::yield_now();
             }
         }
         self.stuck = mapped.word(STATE);
@@ -153,7 +178,7 @@ impl Mapped {
         // SAFETY: the mapping begins at a page boundary and is as long as the array, and the guard keeps it readable.
         // All reads are relaxed loads of 4 bytes, which Rust allows on read-only memory. Other processes change the
         // mapping, so no reference to plain bytes is made.
-        unsafe { &*self.map.as_ptr().cast() }
+        unsafe { self.map.0.cast().as_ref() }
     }
 
     /// A word of the copy.
@@ -180,7 +205,7 @@ impl Mapped {
 
     /// The length of the file; `u64::MAX` for a device, which has no end.
     fn bytes(&self) -> Result<u64, Errno> {
-        let file = read_metadata(self.file.as_raw_fd(), c"")?;
-        Ok(if file.kind == libc::S_IFREG { file.bytes } else { u64::MAX })
+        let file = fstat(&self.file)?;
+        Ok(if file.st_mode & S_IFMT == S_IFREG { file.st_size as u64 } else { u64::MAX })
     }
 }

@@ -84,7 +84,10 @@ impl<'s> Joining<'s> {
         fill_random(&mut random)?;
         seeds.set_random(u64::from_ne_bytes(random));
         let cluster = settings.member.cluster;
-        let state = settings.state_dir.map(|path| StateDir::open(path, cluster, start_helper));
+        let state = settings.state_dir.map(|path| {
+            StateDir::open(path, cluster, start_helper)
+                .map_err(|why| StartError::StateDir(path, why))
+        });
         let state = state.transpose()?;
         if let Some(state) = &state {
             seeds.set_addresses(Source::Peers, &state.peers);

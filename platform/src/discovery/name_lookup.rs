@@ -116,7 +116,7 @@ impl<'s> NameLookup<'s> {
             token,
             buffer,
             // Each lookup has a socket, and the disk and the API need descriptors, too.
-            spare_places: (os::limit(os::Resource::Descriptors) / 4).min(LOOKUPS - SEEDS),
+            spare_places: (os::descriptor_limit() / 4).min(LOOKUPS - SEEDS),
             next_spare: Instant::ZERO,
             next_refresh: Instant::FAR_FUTURE,
             repeats: false,

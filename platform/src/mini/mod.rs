@@ -141,7 +141,12 @@ impl<'s> Mini<'s> {
         let signals = need_system("handle signals", Signals::new(&poll, SIGNALS));
         let (udp, bound) = need(Udp::bind(settings, &poll, UDP));
         let cluster = settings.member.cluster;
-        let open = |path| need(StateDir::open(path, cluster, helper::fork));
+        let open = |path| {
+            need(
+                StateDir::open(path, cluster, helper::fork)
+                    .map_err(|why| StartError::StateDir(path, why)),
+            )
+        };
         let state = settings.state_dir.map(open);
         let mut seeds = known_addresses(options, state.as_ref());
         let state_dir = state.as_ref().map(StateDir::parts);

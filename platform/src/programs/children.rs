@@ -1,72 +1,47 @@
-//! Runs the programs of the options below, while the agent's loop goes on. At most four run at the same time: the
-//! programs of `--on-leader`, `--join-cmd` and `--bootstrap-cmd`, and one of the others.
-//!
-//! - `--join-cmd` prints members through which this node can join. `join_command.rs` says when it runs.
-//! - `--bootstrap-cmd` reads and writes the claim. `claim_command.rs` runs it.
-//! - `--on-leader` and `--on-event`, the hooks, run for events.
-//! - `--publish-cmd` runs on the leader, and gets the members that new nodes can join through.
-//!
-//! If a program fails, the output of its last successful run stays valid.
+//! Runs the programs of the agent's options while its loop goes on. Each option runs one program at a time, and no
+//! option waits for another.
 
 use core::fmt::{self, Write as _};
 
+use heapless::String;
+use midge::council::ClaimCall;
 use midge::{Duration, Instant, Node};
+use nix::errno::Errno;
 
-use crate::api::events::{Events, Kind};
+use super::child::{self, CommandLine, Limits, Outcome, Program, Task, next_ended, reap};
+use super::claim_answers::{ClaimAnswers, READ, SWAP};
+use super::command_log::CommandLog;
+use super::hooks::{Feed, Hook, HookStats};
+use super::publish::Published;
+use super::{Settings, TIME_LIMIT};
 use crate::discovery::join_command::{JitterBits, JoinCommand};
 use crate::discovery::seeds::{Seeds, Source, Spares};
-use crate::http::TextBuffer;
-use crate::programs::child::{
-    self, CommandLine, INPUT_BYTES, Limits, Program, Task, next_ended, reap,
-};
-use crate::programs::claim_answers::ClaimAnswers;
-use crate::programs::claim_command::{self, ClaimCommand};
-use crate::programs::command_log::{CommandLog, Failure};
-use crate::programs::hooks::HookQueue;
-use crate::programs::publish::Published;
-use crate::programs::variables::{VARIABLES_BYTES, write_for_command, write_for_event};
-use crate::runtime::{PROGRAM, PROGRAM_TIME_LIMIT, Settings};
-use crate::sys::os::{self, Reason, Strings};
+use crate::sys::os::{self, Reason};
 use crate::sys::poll::Poll;
-use crate::sys::socket::SocketPath;
 
 /// How long all programs of `--on-leader` together may run after the node has left or stopped.
 const FINAL_WAIT: Duration = Duration::from_secs(10);
 
-/// A hook or a `--join-cmd` that writes more than this gets SIGTERM. The output of a hook is ignored.
-const LONG_OUTPUT_BYTES: usize = 64 * 1024;
-
-/// How much other programs may write.
-const OUTPUT_BYTES: usize = 4_096;
-
-/// Room for the output of programs.
-#[derive(Debug)]
-pub(crate) struct Outputs {
-    seeds: [u8; LONG_OUTPUT_BYTES],
-    /// The output of the other programs goes here, and overwrites itself.
-    ignored: [u8; 512],
-}
-
-impl Outputs {
-    pub(crate) const EMPTY: Self = Self { seeds: [0; _], ignored: [0; _] };
-
-    const fn of(&mut self, place: usize) -> &mut [u8] {
-        if place == SEEDS { &mut self.seeds } else { &mut self.ignored }
-    }
-}
-
-/// The delay before the first run of `--join-cmd`, up to 2.1 s. It is random, so nodes that boot together run the
-/// program at different times.
-const FIRST_JITTER: JitterBits = 21;
-
-/// The pause between two checks for changes to publish, up to 2.1 s. So one run of `--publish-cmd` can publish several
-/// changes.
-const PUBLISH_PAUSE: (Duration, JitterBits) = (Duration::ZERO, 21);
-
-/// The pause after a failed start, and after a run of `--publish-cmd`.
+/// The pause after a failed start.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// What the agent runs a program for. If several jobs of one [`Place`] are due, the first one in this list runs first.
+/// Up to 2.1 s. Nodes that boot together run `--join-cmd` at different times, and one run of `--publish-cmd` can
+/// publish several changes.
+const JITTER: JitterBits = 21;
+
+/// A program that writes more than this gets SIGTERM.
+const OUTPUT_BYTES: usize = 64 * 1024;
+const CLAIM_BYTES: usize = 4_096;
+
+/// Room for the longest event as JSON.
+pub(crate) const INPUT_BYTES: usize = 4_096;
+
+/// Room for the variables of the longest event, and the path of the API.
+pub(crate) const VARIABLES_BYTES: usize = 1_280;
+
+const LOST_LEADER: &str = "lost_leader";
+
+/// What the agent runs a program for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Job {
     Seeds,
@@ -76,10 +51,11 @@ pub(crate) enum Job {
     Event,
 }
 
-const JOBS: [Job; 5] = [Job::Seeds, Job::FoundingClaim, Job::Publish, Job::Leader, Job::Event];
+pub(super) const JOBS: [Job; 5] =
+    [Job::Seeds, Job::FoundingClaim, Job::Publish, Job::Leader, Job::Event];
 
 impl Job {
-    const fn option(self) -> &'static str {
+    pub(super) const fn option(self) -> &'static str {
         match self {
             Self::Seeds => "join-cmd",
             Self::FoundingClaim => "bootstrap-cmd",
@@ -88,126 +64,92 @@ impl Job {
             Self::Event => "on-event",
         }
     }
-
-    const fn is_hook(self) -> bool {
-        matches!(self, Self::Leader | Self::Event)
-    }
-
-    /// The index in [`Children::places`]; `None` for the job of [`ClaimCommand`].
-    const fn place(self) -> Option<usize> {
-        match self {
-            Self::Leader => Some(LEADERSHIP),
-            Self::Seeds => Some(SEEDS),
-            Self::FoundingClaim => None,
-            Self::Publish | Self::Event => Some(OTHERS),
-        }
-    }
 }
 
-/// Runs one program at a time. A slow program delays only others in the same place.
+/// Room for the output of programs.
 #[derive(Debug)]
-struct Place {
-    task: Task,
-    /// The job of the program that started last, and its `MIDGE_EVENT_KIND`.
-    job: Job,
-    kind: &'static str,
-    /// When the agent repeats a failed start; otherwise zero.
-    retry_at: Instant,
+pub(crate) struct Outputs {
+    seeds: [u8; OUTPUT_BYTES],
+    claim: [u8; CLAIM_BYTES],
+    /// The output of the other programs goes here, and overwrites itself.
+    ignored: [u8; 512],
 }
 
-impl Place {
-    fn new(job: Job) -> Self {
-        Self { task: Task::default(), job, kind: "start", retry_at: Instant::ZERO }
-    }
+impl Outputs {
+    pub(crate) const EMPTY: Self = Self { seeds: [0; _], claim: [0; _], ignored: [0; _] };
 
-    /// Whether the program that started last is that of `--on-leader`, for the event `lost_leader`.
-    fn has_reported_loss(&self) -> bool {
-        self.job == Job::Leader && self.kind == Kind::LostLeader.name()
-    }
-
-    /// `next_run` is when the next program is due, if the place is free.
-    fn poll_timeout(&self, next_run: Instant) -> Instant {
-        if self.task.is_busy() {
-            self.task.poll_timeout()
-        } else if self.retry_at > Instant::ZERO {
-            self.retry_at
-        } else {
-            next_run
+    const fn of(&mut self, job: Job) -> &mut [u8] {
+        match job {
+            Job::Seeds => &mut self.seeds,
+            Job::FoundingClaim => &mut self.claim,
+            _ => &mut self.ignored,
         }
     }
 }
 
-/// The place of `--on-leader`, which no other program may delay.
-const LEADERSHIP: usize = 0;
-/// The place of `--join-cmd`, for which a founder waits.
-const SEEDS: usize = 1;
-const OTHERS: usize = 2;
-const PLACES: usize = 3;
+/// The runs of one job.
+#[derive(Debug, Default)]
+struct Runs {
+    task: Task,
+    /// The `MIDGE_EVENT_KIND` of the program that started last.
+    kind: &'static str,
+    /// When to check whether the program has to run; `None` = in each round of the loop.
+    check_at: Option<Instant>,
+    log: CommandLog,
+}
 
 #[derive(Debug)]
 pub(crate) struct Children<'m> {
-    /// The program of each job.
-    commands: [Option<CommandLine>; JOBS.len()],
-    /// The earliest time of the next run, for each job.
-    not_before: [Instant; JOBS.len()],
-    environment: Strings,
-    /// Programs get this path, so that their `midge` commands ask this agent.
-    api: SocketPath,
-    places: [Place; PLACES],
+    settings: Settings,
+    runs: [Runs; JOBS.len()],
     outputs: &'m mut Outputs,
-    pub(crate) hooks: HookQueue,
-    leader_hooks: HookQueue,
+    on_event: Hook,
+    on_leader: Hook,
     published: Published,
-    log: CommandLog,
-    pub(crate) claim: ClaimCommand<'m>,
     join_command: JoinCommand,
     /// After the node has left or stopped, only `--on-leader` still runs, until this instant.
     ends_at: Option<Instant>,
 }
 
 impl<'m> Children<'m> {
-    pub(crate) fn new(
-        settings: &Settings,
-        api: SocketPath,
-        (outputs, claim): (&'m mut Outputs, &'m mut claim_command::Output),
-    ) -> Self {
-        let soon = with_jitter(os::now(), FIRST_JITTER);
+    pub(crate) fn new(settings: &Settings, outputs: &'m mut Outputs) -> Self {
         let mut children = Self {
-            commands: settings.commands,
-            not_before: [soon, Instant::ZERO, Instant::ZERO, Instant::ZERO, Instant::ZERO],
-            environment: settings.environment,
-            api,
-            places: [Job::Leader, Job::Seeds, Job::Event].map(Place::new),
+            settings: *settings,
+            runs: Default::default(),
             outputs,
-            hooks: HookQueue::new(false),
-            leader_hooks: HookQueue::new(true),
+            on_event: Hook::new(false),
+            on_leader: Hook::new(true),
             published: Published::new(settings.publish_interval),
-            log: CommandLog::new(),
-            claim: ClaimCommand::new(settings, api, claim),
             join_command: JoinCommand::NEW,
             ends_at: None,
         };
+        let now = os::now();
+        if children.command(Job::Seeds).is_some() {
+            children.runs[Job::Seeds as usize].check_at = Some(with_jitter(now, JITTER));
+        }
         // Reports missing programs before they are needed.
         for job in JOBS {
-            let command = children.commands[job as usize];
-            if let Some(what) =
-                command.and_then(|at| child::check_command(at, settings.environment))
-            {
-                children.log_failure(os::now(), (job, "start"), (what, -1), &what);
+            let check = |command| child::check_command(command, settings.environment);
+            if let Some(what) = children.command(job).and_then(check) {
+                children.log_failure(now, job, "start", &what);
             }
         }
         children
     }
 
+    /// The counters of `--on-event`.
+    pub(crate) const fn hook_stats(&self) -> HookStats {
+        self.on_event.stats
+    }
+
     pub(crate) fn handle_output(&mut self, now: Instant) {
-        self.claim.handle_output(now);
-        for (at, place) in self.places.iter_mut().enumerate() {
-            place.task.handle_output(now, self.outputs.of(at));
+        for job in JOBS {
+            self.runs[job as usize].task.handle_output(now, self.outputs.of(job));
         }
     }
 
-    /// Handles the programs that have ended. If the agent is process 1 of a container, it also reaps orphans, which
-    /// earlier programs have started and left behind.
+    /// Handles the programs that have ended. It also reaps all other children: helpers, and orphans if the agent is
+    /// process 1 of a container.
     pub(crate) fn handle_ends<const N: usize>(
         &mut self,
         now: Instant,
@@ -216,53 +158,29 @@ impl<'m> Children<'m> {
         answers: &mut ClaimAnswers,
     ) {
         while let Some((pid, ended)) = next_ended() {
-            self.claim.handle_end(now, (pid, ended), node, answers);
-            let found = (0..PLACES).find_map(|at| {
-                let task = &mut self.places[at].task;
-                Some((at, task.handle_end(now, pid, ended, self.outputs.of(at))?))
-            });
+            for job in JOBS {
+                let (Runs { task, kind, .. }, output) =
+                    (&mut self.runs[job as usize], self.outputs.of(job));
+                let Some(outcome) = task.handle_end(now, pid, ended, output) else { continue };
+                let kind = *kind;
+                match job {
+                    Job::FoundingClaim => {
+                        answers.handle(now, node, claim_answer(kind, &outcome, output));
+                    }
+                    _ if !outcome.what.is_empty() => {
+                        self.on_event.stats.failed += u64::from(job == Job::Event);
+                        self.log_failure(now, job, kind, &outcome);
+                    }
+                    Job::Seeds if self.ends_at.is_none() => {
+                        let text = &output[..outcome.written];
+                        self.join_command.has_list |=
+                            spares.take_lines(seeds, Source::Command, text);
+                    }
+                    _ => {}
+                }
+            }
             reap(pid);
-            let Some((at, outcome)) = found else { continue };
-            let Place { job, kind, .. } = self.places[at];
-            if job == Job::Publish {
-                // Without this pause, a slow `--publish-cmd` that always fails would never let `--on-event` run.
-                self.not_before[job as usize] = now + RETRY_PAUSE;
-            }
-            if !outcome.what.is_empty() {
-                // The metrics of hooks count only the programs of `--on-event`.
-                self.hooks.stats.failed += u64::from(job == Job::Event);
-                self.republish_after_failure(job);
-                self.log_failure(now, (job, kind), (outcome.what, outcome.number), &outcome);
-            } else if job == Job::Seeds && self.ends_at.is_none() {
-                let text = &self.outputs.seeds[..outcome.written];
-                self.join_command.has_list |= spares.take_lines(seeds, Source::Command, text);
-            }
         }
-    }
-
-    fn republish_after_failure(&mut self, job: Job) {
-        if job == Job::Publish {
-            self.published.forget();
-        }
-    }
-
-    fn log_failure(
-        &mut self,
-        now: Instant,
-        (job, kind): (Job, &'static str),
-        mut failure: Failure,
-        note: &dyn fmt::Display,
-    ) {
-        let command = self.commands[job as usize];
-        let mut advice = "";
-        if (job, kind) == (Job::Leader, Kind::LostLeader.name()) {
-            // The log leaves out a failure that equals the last one. The advice makes this failure different from those
-            // for other events, so that it is logged.
-            advice = "; midge lead -- CMD ends a job in time even if this program fails";
-            failure.0 = advice;
-        }
-        let note = format_args!("{note}{advice}");
-        self.log.add(now, (job.option(), command, kind), failure, &note);
     }
 
     /// Enforces the limits of running programs, and starts the programs that are due.
@@ -271,162 +189,269 @@ impl<'m> Children<'m> {
         now: Instant,
         node: &Node<N>,
         seeks_founders: bool,
-        events: &Events,
+        events: &dyn Feed,
         poll: &Poll,
     ) {
-        for at in 0..PLACES {
-            let place = &mut self.places[at];
-            place.task.handle_timeout(now);
-            let has_time = self
-                .ends_at
-                .is_none_or(|until| at == LEADERSHIP && now < until && !place.has_reported_loss());
-            if has_time && !place.task.is_busy() && now >= place.retry_at {
-                place.retry_at = Instant::ZERO;
-                self.start_next(at, now, node, seeks_founders, events, poll);
+        for job in JOBS {
+            let may_start = self.may_start(job, now);
+            let runs = &mut self.runs[job as usize];
+            runs.task.handle_timeout(now);
+            if runs.task.is_busy() || runs.check_at.is_some_and(|at| now < at) {
+                continue;
             }
-        }
-    }
-
-    /// The program of a job, if the job has this place and its pause is over.
-    fn due_command(&self, job: Job, at: usize, now: Instant) -> Option<CommandLine> {
-        let is_due = job.place() == Some(at) && now >= self.not_before[job as usize];
-        self.commands[job as usize].filter(|_| is_due)
-    }
-
-    fn start_next<const N: usize>(
-        &mut self,
-        at: usize,
-        now: Instant,
-        node: &Node<N>,
-        seeks_founders: bool,
-        events: &Events,
-        poll: &Poll,
-    ) {
-        // In most rounds of the loop, no job is due. The buffers then need not be cleared.
-        if JOBS.into_iter().all(|job| self.due_command(job, at, now).is_none()) {
-            return;
-        }
-        let (mut variables, mut input) = ([0; VARIABLES_BYTES], [0; INPUT_BYTES]);
-        let (mut variables, mut input) =
-            (TextBuffer::new(&mut variables), TextBuffer::new(&mut input));
-        let prepared = JOBS.into_iter().find_map(|job| {
-            let command = self.due_command(job, at, now)?;
-            let kind =
-                self.prepare(job, now, node, seeks_founders, events, (&mut variables, &mut input))?;
-            Some((job, command, kind))
-        });
-        let Some((job, command, kind)) = prepared else { return };
-        let environment = self.environment;
-        let (input, variables) = (input.written(), variables.written());
-        let program = Program { command, input, variables, environment };
-        let output_bytes =
-            if job.is_hook() || job == Job::Seeds { LONG_OUTPUT_BYTES } else { OUTPUT_BYTES };
-        let limits = Limits { time: PROGRAM_TIME_LIMIT, output_bytes };
-        let place = &mut self.places[at];
-        let started = place.task.start(&program, limits, now, poll, PROGRAM);
-        if started.is_ok() {
-            (place.job, place.kind) = (job, kind);
-        }
-        if let Err(error) = started {
-            // A hook gets the same event again.
-            place.retry_at = now + RETRY_PAUSE;
-            self.not_before[job as usize] = place.retry_at;
-            self.republish_after_failure(job);
-            let reason = Reason(error);
-            let note = format_args!("cannot start it: {reason}; trying again");
-            self.log_failure(now, (job, kind), ("start", error as i32), &note);
-        } else if job == Job::Event {
-            self.hooks.mark_started();
-        } else if job == Job::Leader {
-            self.leader_hooks.mark_started();
-        }
-    }
-
-    /// Writes the variables and the input for the program of a job. Returns the kind of event; `None` if the job has
-    /// nothing to do.
-    fn prepare<const N: usize>(
-        &mut self,
-        job: Job,
-        now: Instant,
-        node: &Node<N>,
-        seeks_founders: bool,
-        events: &Events,
-        (variables, input): (&mut TextBuffer<'_>, &mut TextBuffer<'_>),
-    ) -> Option<&'static str> {
-        let hooks = match job {
-            Job::Event => &mut self.hooks,
-            Job::Leader => &mut self.leader_hooks,
-            _ => {
-                let (is_needed, kind, (pause, jitter)) = match job {
-                    Job::Seeds => {
-                        let (is_needed, pause) = self.join_command.plan(now, node, seeks_founders);
-                        (is_needed, "seeds", pause)
+            runs.check_at = None;
+            match job {
+                _ if !may_start => {}
+                Job::Seeds => {
+                    let (is_needed, (pause, jitter)) =
+                        self.join_command.plan(now, node, seeks_founders);
+                    runs.check_at = Some(with_jitter(now + pause, jitter));
+                    if is_needed {
+                        self.run_command(now, poll, node, job, "seeds", "");
                     }
-                    _ => (self.published.update(now, node, input), "publish", PUBLISH_PAUSE),
-                };
-                self.not_before[job as usize] = with_jitter(now + pause, jitter);
-                if is_needed {
-                    write_for_command(node, kind, self.api, variables);
-                    // Writing to a text buffer cannot fail.
-                    let _ = write!(variables, "MIDGE_EVENT_ID={:016x}\0", node.record().node);
                 }
-                return is_needed.then_some(kind);
+                Job::Publish => {
+                    runs.check_at = Some(with_jitter(now, JITTER));
+                    if let Some(list) = self.published.update(now, node) {
+                        self.run_command(now, poll, node, job, "publish", &list);
+                    }
+                }
+                Job::Leader | Job::Event => {
+                    let hook = self.hook(job);
+                    let kind = events.next(hook);
+                    hook.log_lost(now);
+                    if let Some(kind) = kind {
+                        self.run_hook(now, poll, events, job, kind);
+                    }
+                }
+                Job::FoundingClaim => {}
             }
-        };
-        let record = hooks.next(now, events)?;
-        write_for_event(events, record, self.api, variables);
-        events.json(record, input);
-        input.push(b"\n");
-        Some(record.kind.name())
+        }
+    }
+
+    /// Starts the program of `--bootstrap-cmd` if the node has a call for the claim store.
+    pub(crate) fn call_claim_store<const N: usize>(
+        &mut self,
+        now: Instant,
+        poll: &Poll,
+        node: &mut Node<N>,
+        answers: &mut ClaimAnswers,
+    ) {
+        let job = Job::FoundingClaim;
+        let Some(call) = self.command(job).and_then(|_| node.poll_claim(now)) else { return };
+        let mut variables = variables_about(node);
+        answers.kind = READ;
+        if let ClaimCall::Swap { old, new } = call {
+            answers.kind = SWAP;
+            let _ = write!(variables, "MIDGE_EVENT_ID={new}\0MIDGE_EVENT_REPLACES={old}\0");
+        }
+        let limits = Limits { time: ClaimAnswers::time_limit(node), output_bytes: CLAIM_BYTES };
+        if let Err(error) = self.start(now, poll, (job, answers.kind), &mut variables, &[], limits)
+        {
+            answers.handle(now, node, Err(&CannotStart(error)));
+        }
+    }
+
+    /// Kills the program of `--bootstrap-cmd`, because the node has started anew or has ended, and needs no answer.
+    pub(crate) fn abandon_claim(&mut self) {
+        self.runs[Job::FoundingClaim as usize].task = Task::default();
     }
 
     /// When [`advance`](Self::advance) is due. Hooks need no timer, because each event starts a round of the loop.
-    /// `--publish-cmd` can wait for the next round.
     pub(crate) fn poll_timeout(&self) -> Instant {
-        let due = |(job, at): (Job, usize)| {
-            let has_timer = !job.is_hook() && self.commands[job as usize].is_some();
-            let may_run = has_timer && self.ends_at.is_none();
-            let next_run =
-                if may_run { self.not_before[job as usize] } else { Instant::FAR_FUTURE };
-            self.places[at].poll_timeout(next_run)
+        let due = |runs: &Runs| {
+            let check_at = runs.check_at.filter(|_| !runs.task.is_busy());
+            check_at.unwrap_or(runs.task.poll_timeout())
         };
-        let jobs = [(Job::Leader, LEADERSHIP), (Job::Seeds, SEEDS), (Job::Event, OTHERS)];
-        jobs.into_iter().map(due).fold(self.claim.task.poll_timeout(), Instant::min)
+        self.runs.iter().map(due).fold(Instant::FAR_FUTURE, Instant::min)
     }
 
     /// Ends all programs except that of `--on-leader`, which may still have to report the end of the leadership.
     /// Returns whether the agent still has to wait for a program.
-    pub(crate) fn stop(&mut self, now: Instant, events: &Events) -> bool {
+    pub(crate) fn stop(&mut self, now: Instant, events: &dyn Feed) -> bool {
         let until = *self.ends_at.get_or_insert(now + FINAL_WAIT);
-        self.claim.abandon();
-        let [leadership, others @ ..] = &mut self.places;
-        for place in &mut *others {
-            place.task.end(now, "");
-            place.retry_at = Instant::ZERO;
+        self.abandon_claim();
+        for job in [Job::Seeds, Job::Publish, Job::Event] {
+            self.runs[job as usize].task.end(now, "");
         }
-        let waiting = self.commands[Job::Leader as usize]
-            .filter(|_| !leadership.has_reported_loss())
-            .and_then(|_| self.leader_hooks.next(now, events))
-            .map(|record| record.kind.name());
-        // If a program still has to start for the newest event, the one that runs for an earlier event gets only half
-        // of the time.
+        let may_report = self.may_start(Job::Leader, Instant::ZERO);
+        let waiting = events.next(&mut self.on_leader).filter(|_| may_report);
+        // If a program still has to start for the newest event, the one for an earlier event gets half of the time.
         let limit = if waiting.is_some() { until - FINAL_WAIT.scale(1, 2) } else { until };
-        leadership.task.limit(limit);
-        if leadership.task.may_still_run() || others.iter().any(|it| it.task.may_still_run()) {
+        self.runs[Job::Leader as usize].task.limit(limit);
+        if self.runs.iter().any(|runs| runs.task.may_still_run()) {
             return true;
         }
         let Some(kind) = waiting else { return false };
         if now >= until {
-            let what = "the agent ends before this program could run";
-            self.log_failure(now, (Job::Leader, kind), (what, -1), &what);
+            self.log_failure(
+                now,
+                Job::Leader,
+                kind,
+                &"the agent ends before this program could run",
+            );
             return false;
         }
         // The next round of the loop starts the program that waits.
-        leadership.retry_at = leadership.retry_at.max(now);
+        self.runs[Job::Leader as usize].check_at.get_or_insert(now);
         true
     }
+
+    const fn command(&self, job: Job) -> Option<CommandLine> {
+        self.settings.commands[job as usize]
+    }
+
+    const fn hook(&mut self, job: Job) -> &mut Hook {
+        if matches!(job, Job::Leader) { &mut self.on_leader } else { &mut self.on_event }
+    }
+
+    fn may_start(&self, job: Job, now: Instant) -> bool {
+        let has_to_report = job == Job::Leader && self.runs[job as usize].kind != LOST_LEADER;
+        self.command(job).is_some() && self.ends_at.is_none_or(|end| has_to_report && now < end)
+    }
+
+    fn run_command<const N: usize>(
+        &mut self,
+        now: Instant,
+        poll: &Poll,
+        node: &Node<N>,
+        job: Job,
+        kind: &'static str,
+        input: &str,
+    ) {
+        let mut variables = variables_about(node);
+        let _ = write!(variables, "MIDGE_EVENT_ID={:016x}\0", node.record().node);
+        self.run(now, poll, (job, kind), &mut variables, input.as_bytes());
+    }
+
+    fn run_hook(
+        &mut self,
+        now: Instant,
+        poll: &Poll,
+        events: &dyn Feed,
+        job: Job,
+        kind: &'static str,
+    ) {
+        let (mut variables, mut input) = (Variables::new(), [0; INPUT_BYTES]);
+        let len = events.describe(self.hook(job), &mut variables, &mut input);
+        if self.run(now, poll, (job, kind), &mut variables, &input[..len]) {
+            self.hook(job).mark_started();
+        }
+    }
+
+    /// Returns whether the program has started. If not, the job gets another attempt soon.
+    fn run(
+        &mut self,
+        now: Instant,
+        poll: &Poll,
+        (job, kind): (Job, &'static str),
+        variables: &mut Variables,
+        input: &[u8],
+    ) -> bool {
+        let limits = Limits { time: TIME_LIMIT, output_bytes: OUTPUT_BYTES };
+        let started = self.start(now, poll, (job, kind), variables, input, limits);
+        if let Err(error) = started {
+            self.runs[job as usize].check_at = Some(now + RETRY_PAUSE);
+            self.log_failure(now, job, kind, &CannotStart(error));
+        }
+        started.is_ok()
+    }
+
+    fn start(
+        &mut self,
+        now: Instant,
+        poll: &Poll,
+        (job, kind): (Job, &'static str),
+        variables: &mut Variables,
+        input: &[u8],
+        limits: Limits,
+    ) -> Result<(), Errno> {
+        let Settings { environment, api, token, .. } = self.settings;
+        let command = self.command(job).ok_or(Errno::ENOENT)?;
+        let _ = write!(variables, "MIDGE_API={api}\0MIDGE_EVENT_KIND={kind}\0");
+        let program = Program { command, input, variables: variables.as_bytes(), environment };
+        let runs = &mut self.runs[job as usize];
+        runs.task.start(&program, limits, now, poll, token)?;
+        runs.kind = kind;
+        Ok(())
+    }
+
+    fn log_failure(&mut self, now: Instant, job: Job, kind: &str, why: &dyn fmt::Display) {
+        if job == Job::Publish {
+            self.published.forget();
+        }
+        let advice = match (job, kind) {
+            (Job::Leader, LOST_LEADER) => {
+                "; midge lead -- CMD ends a job in time even if this program fails"
+            }
+            _ => "",
+        };
+        let program = (job.option(), self.command(job), kind);
+        self.runs[job as usize].log.add(now, program, &format_args!("{why}{advice}"));
+    }
+}
+
+/// Environment variables, each with a null byte at its end. The longest ones fit, so writing cannot fail.
+type Variables = String<VARIABLES_BYTES>;
+
+/// The variables for a program that is no hook.
+fn variables_about<const N: usize>(node: &Node<N>) -> Variables {
+    let (mut variables, status) = (Variables::new(), node.status());
+    let _ = write!(
+        variables,
+        "MIDGE_EVENT_CLUSTER={}\0MIDGE_EVENT_ADDR={}\0MIDGE_EVENT_NAME={}\0",
+        status.cluster, status.own.address, status.own.name
+    );
+    variables
+}
+
+struct CannotStart(Errno);
+
+impl fmt::Display for CannotStart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "cannot start it: {}; trying again", Reason(self.0))
+    }
+}
+
+/// The entry that the program of `--bootstrap-cmd` has printed, or why it has failed.
+fn claim_answer<'a>(
+    kind: &str,
+    outcome: &'a Outcome,
+    output: &'a [u8],
+) -> Result<&'a str, &'a dyn fmt::Display> {
+    match entry_in(&output[..outcome.written]) {
+        _ if !outcome.what.is_empty() => Err(outcome),
+        "" if kind == SWAP => Err(&"it printed no entry after a write"),
+        entry => Ok(entry),
+    }
+}
+
+/// The first line of the output, less a last word `replaces`.
+fn entry_in(output: &[u8]) -> &str {
+    let line = output.trim_ascii_start().split(|byte| *byte == b'\n').next().unwrap_or_default();
+    let line = str::from_utf8(line.trim_ascii_end()).unwrap_or("?");
+    line.strip_suffix(" replaces").unwrap_or(line).trim_ascii_end()
 }
 
 fn with_jitter(time: Instant, bits: JitterBits) -> Instant {
     time + Duration::from_micros(os::random_or_time() & ((1 << bits) - 1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entry_is_the_first_line_without_blanks_and_the_word_replaces() {
+        for (output, entry) in [
+            (&b""[..], ""),
+            (b" \n", ""),
+            (b"\n ab v2-0 challenged \r\nmore\n\xff", "ab v2-0 challenged"),
+            (b"ab  replaces\n", "ab"),
+            (b"# no comment\n", "# no comment"),
+            (b"ab\xff\n", "?"),
+        ] {
+            assert_eq!(entry_in(output), entry);
+        }
+    }
 }

@@ -1,16 +1,20 @@
 //! Hands the answers of the claim store to the node, and logs what they mean.
 
-use core::fmt::{self, Write as _};
+use core::fmt;
 
 use heapless::String;
 use log::Level;
 use midge::council::{CLAIM_LEASE_MS, EntryState};
 use midge::{Duration, Instant, Node};
 
-use crate::programs::child::CommandLine;
-use crate::programs::command_log::CommandLog;
-use crate::runtime::PROGRAM_TIME_LIMIT;
+use super::TIME_LIMIT;
+use super::child::CommandLine;
+use super::command_log::CommandLog;
 use crate::sys::logger::say;
+
+/// The values of `MIDGE_EVENT_KIND`.
+pub(super) const READ: &str = "bootstrap_check";
+pub(super) const SWAP: &str = "bootstrap";
 
 /// The log shows so many characters of an answer that is no entry.
 const SHOWN: usize = 60;
@@ -28,15 +32,15 @@ pub(crate) struct ClaimAnswers {
 }
 
 impl ClaimAnswers {
-    pub(crate) const fn new(command: Option<CommandLine>) -> Self {
-        Self { command, kind: "bootstrap", fails: false, log: CommandLog::new() }
+    pub(crate) fn new(command: Option<CommandLine>) -> Self {
+        Self { command, kind: SWAP, fails: false, log: CommandLog::default() }
     }
 
     /// How long a call may take. With calls of more than half the claim lease, a leader could not keep its right anyway.
     pub(crate) fn time_limit<const N: usize>(node: &Node<N>) -> Duration {
         let lease_ms = node.kernel().constants().claim_lease_ms.filter(|it| *it != 0);
         let lease = Duration::from_millis(lease_ms.unwrap_or(CLAIM_LEASE_MS).into());
-        lease.scale(1, 2).min(PROGRAM_TIME_LIMIT)
+        lease.scale(1, 2).min(TIME_LIMIT)
     }
 
     /// Handles the result of a call of [`Node::poll_claim`]: the entry that the store has afterwards, or why the call
@@ -50,12 +54,13 @@ impl ClaimAnswers {
         let (before, council) = (node.claim_entry().copied(), node.record().council);
         let handled = node.handle_claim(now, answer.ok());
         self.fails = answer.is_err() || handled.is_err();
+        let program = ("bootstrap-cmd", self.command, self.kind);
         match (answer, handled) {
-            (Err(why), _) => self.log_failure(now, why, why),
+            (Err(why), _) => self.log.add(now, program, why),
             (Ok(text), Err(why)) => {
                 let shown = |it| if matches!(it, ' '..='~' if it != '"') { it } else { '?' };
                 let text: String<SHOWN> = text.chars().take(SHOWN).map(shown).collect();
-                self.log_failure(now, &why, &format_args!("the store has `{text}`: {why}"));
+                self.log.add(now, program, &format_args!("the store has `{text}`: {why}"));
             }
             (Ok(_), Ok(())) => {}
         }
@@ -76,15 +81,6 @@ impl ClaimAnswers {
             EntryState::Held | EntryState::Missing => return,
         };
         say(level, format_args!("claim_store={word} cluster={id:016x} note=\"{note}\""));
-    }
-
-    /// A failure with the same `cause` as the last one is logged once a minute at most.
-    fn log_failure(&mut self, now: Instant, cause: &dyn fmt::Display, note: &dyn fmt::Display) {
-        let mut text = String::<SHOWN>::new();
-        // The beginning is enough to tell two causes apart.
-        let _ = write!(text, "{cause}");
-        let failure = ("", midge::wire::crc_32c(text.as_bytes()).cast_signed());
-        self.log.add(now, ("bootstrap-cmd", self.command, self.kind), failure, note);
     }
 }
 

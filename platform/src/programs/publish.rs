@@ -2,20 +2,21 @@
 
 use core::fmt::Write as _;
 
+use heapless::String;
 use midge::council::Role;
-use midge::{Address, Duration, Instant, Node};
-
-use crate::http::TextBuffer;
-use crate::runtime::voting::has_leader;
+use midge::{Address, Duration, Instant, Node, Validity};
 
 /// The greatest number of addresses in the list. With three, a new node can still join after two members have failed.
 const PUBLISHED: usize = 3;
+
+/// An address with its port and a line feed has 48 bytes at most.
+type List = String<{ PUBLISHED * 48 }>;
 
 const EMPTY: [Address; PUBLISHED] = [Address::NONE; PUBLISHED];
 
 /// The list that the program got last, and when it gets the list again.
 #[derive(Debug)]
-pub(crate) struct Published {
+pub(super) struct Published {
     list: [Address; PUBLISHED],
     /// After this time, the program gets the list again even if it is the same, because the store to which the program
     /// writes may have lost it. Zero = never.
@@ -24,26 +25,21 @@ pub(crate) struct Published {
 }
 
 impl Published {
-    pub(crate) const fn new(interval: Duration) -> Self {
+    pub(super) const fn new(interval: Duration) -> Self {
         Self { list: EMPTY, interval, repeat_at: Instant::ZERO }
     }
 
     /// Forgets the last list, so that the program gets the list again at the next update.
-    pub(crate) fn forget(&mut self) {
+    pub(super) fn forget(&mut self) {
         self.list = EMPTY;
     }
 
-    /// Returns whether the program has to run: this node leads, and the list has changed or is due again. If so, writes
-    /// the list to `input`.
-    pub(crate) fn update<const N: usize>(
-        &mut self,
-        now: Instant,
-        node: &Node<N>,
-        input: &mut TextBuffer<'_>,
-    ) -> bool {
-        if node.kernel().role() != Role::Leader || !has_leader(now, node) {
+    /// Returns the input for the program if that has to run: this node leads, and the list has changed or is due again.
+    pub(super) fn update<const N: usize>(&mut self, now: Instant, node: &Node<N>) -> Option<List> {
+        let window = node.clock().map(|(_, window)| window);
+        if node.kernel().role() != Role::Leader || node.leader(now, window).valid == Validity::No {
             self.forget();
-            return false;
+            return None;
         }
         let mut list = EMPTY;
         let live = node.voters(now).into_iter().filter(|voter| voter.is_live);
@@ -53,13 +49,14 @@ impl Published {
         list.sort_unstable();
         let is_due = self.interval > Duration::ZERO && now >= self.repeat_at;
         if list == self.list && !is_due {
-            return false;
+            return None;
         }
         self.list = list;
         self.repeat_at = now + self.interval;
+        let mut input = List::new();
         for address in list.iter().filter(|address| **address != Address::NONE) {
             let _ = writeln!(input, "{address}");
         }
-        true
+        Some(input)
     }
 }

@@ -12,12 +12,12 @@ const OWN: usize = 448;
 pub(crate) const NEEDED: usize = SLOTS + OWN;
 
 pub(crate) fn for_clients() -> usize {
-    let limit = os::limit(os::Resource::Descriptors);
+    let limit = os::descriptor_limit();
     limit - OWN.min(limit / 2)
 }
 
 pub(crate) fn warn_if_few() {
-    let (limit, clients) = (os::limit(os::Resource::Descriptors), for_clients());
+    let (limit, clients) = (os::descriptor_limit(), for_clients());
     if limit < NEEDED {
         say(
             Level::Warn,

@@ -156,7 +156,7 @@ impl<E: Embedder> Driver<'_, E> {
             self.api.restore_socket(woken, &self.poll);
             self.serve();
             if E::IS_PROCESS {
-                let events = &self.api.events;
+                let events = &*self.api.events;
                 let seeks_founders = self.founding.seeks_founders(self.node);
                 self.children.advance(os::now(), self.node, seeks_founders, events, &self.poll);
             }
@@ -384,7 +384,7 @@ impl<E: Embedder> Driver<'_, E> {
         counters.log_dropped = dropped();
         counters.state_errors =
             self.joining.state_errors().wrapping_add(self.voting.state_errors());
-        counters.hooks = self.children.hooks.stats;
+        counters.hooks = self.children.hook_stats();
     }
 
     /// Updates the seeds and the advertised address, and founds a council if the options say so.
@@ -413,7 +413,7 @@ impl<E: Embedder> Driver<'_, E> {
             // A call that nobody takes would keep the loop awake.
             let _ = self.node.poll_claim(now);
         } else if E::IS_PROCESS {
-            self.children.claim.run(now, &self.poll, self.node, &mut self.claim);
+            self.children.call_claim_store(now, &self.poll, self.node, &mut self.claim);
         } else if let Some(embedder) = &mut self.embedder {
             embedder.call_claim_store(now, self.node, &mut self.claim);
         }
@@ -445,7 +445,7 @@ impl<E: Embedder> Driver<'_, E> {
         let node = (&mut *self.node, &mut *self.locks);
         start_node_with_locks(self.settings, node, address, &tags, &identity)?;
         self.founding = Founding::new(&self.settings.council);
-        self.children.claim.abandon();
+        self.children.abandon_claim();
         self.embedder.iter_mut().for_each(E::forget_claim_call);
         self.node.advertise_always();
         self.joining.seeds.sync_all();

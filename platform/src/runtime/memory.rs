@@ -1,8 +1,7 @@
 //! The memory of an agent: its tables and buffers.
 
-use core::mem::MaybeUninit;
-
 use midge::Node;
+use nix::sys::mman::MapFlags;
 
 use crate::api::events::Events;
 use crate::discovery::join_file::Answer;
@@ -10,12 +9,11 @@ use crate::discovery::name_lookup::Resolvers;
 use crate::discovery::seeds::{Seeds, Spares};
 use crate::http::Buffers;
 use crate::programs::children::Outputs;
-use crate::programs::claim_command;
 use crate::runtime::CAPACITY;
 use crate::services::locks::Locks;
 use crate::services::messages::Messages;
 use crate::sys::files::FILE_BYTES;
-use crate::sys::os::Slot;
+use crate::sys::os;
 
 /// The size is several megabytes, but memory pages that the agent never uses take no RAM.
 pub(crate) struct Memory {
@@ -34,7 +32,6 @@ pub(crate) struct Memory {
     pub(crate) answer: Answer,
     /// What the programs of options such as `--join-cmd` have printed.
     pub(crate) outputs: Outputs,
-    pub(crate) claim_output: claim_command::Output,
 }
 
 impl Memory {
@@ -54,21 +51,12 @@ impl Memory {
             file: [0; _],
             answer: [0; _],
             outputs: Outputs::EMPTY,
-            claim_output: [0; _],
         }
     }
 
-    /// Returns the static memory at the first call, and `None` after that.
+    /// Maps memory that lasts as long as the process. It is no `static`, because `midge lead` locks all its memory.
     pub(crate) fn take_static() -> Option<&'static mut Self> {
         // SAFETY: all bytes of `Memory::empty()` are zero, as a test checks.
-        MEMORY.take().map(|memory| unsafe { memory.assume_init_mut() })
-    }
-
-    /// Where the static memory is. A process that runs no agent never uses it.
-    pub(crate) fn static_addresses() -> core::ops::Range<usize> {
-        let start = (&raw const MEMORY).addr();
-        start..start + size_of::<Self>()
+        os::map_zeroed(MapFlags::MAP_PRIVATE).ok().map(|memory| unsafe { memory.assume_init_mut() })
     }
 }
-
-static MEMORY: Slot<MaybeUninit<Memory>> = Slot::new(MaybeUninit::zeroed());

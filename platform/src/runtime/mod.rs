@@ -18,7 +18,7 @@ pub(crate) mod voting;
 pub(crate) mod voting_address;
 
 use midge::limits::EPOCH_END;
-use midge::{Address, Config, Duration, Node};
+use midge::{Address, Config, Node};
 
 use crate::api::server::ApiServer;
 pub(crate) use crate::api::server::{Serve, serve_clients};
@@ -66,9 +66,6 @@ pub(crate) const EMBEDDER: Token = Token(5);
 /// The API has this token and all greater ones.
 pub(crate) const API: Token = Token(6);
 
-/// The agent ends a program of its options that runs for longer.
-pub(crate) const PROGRAM_TIME_LIMIT: Duration = Duration::from_secs(30);
-
 /// Prepares everything that the loop needs. `memory` contains the seeds from the options, and is otherwise empty.
 /// Without an `embedder`, the agent is a process of its own, and handles signals.
 ///
@@ -83,7 +80,7 @@ pub(crate) fn prepare<'s, E: Embedder>(
     embedder: Option<E>,
 ) -> Result<Driver<'s, E>, StartError> {
     let Memory { seeds, node, locks, messages, events, buffers, .. } = memory;
-    let Memory { spares, resolvers, file, answer, outputs, claim_output, .. } = memory;
+    let Memory { spares, resolvers, file, answer, outputs, .. } = memory;
     // The limits of a program that embeds the agent are its own matter.
     if embedder.is_none() {
         os::raise_descriptor_limit(descriptors::NEEDED);
@@ -133,7 +130,10 @@ pub(crate) fn prepare<'s, E: Embedder>(
     }
     log_lines::tcp_listeners(&listeners);
     log_lines::warn_address(&choice, voting.is_durable());
-    let children = Children::new(settings, api, (outputs, claim_output));
+    let Settings { commands, publish_interval, environment, .. } = *settings;
+    let programs =
+        crate::programs::Settings { commands, publish_interval, environment, api, token: PROGRAM };
+    let children = Children::new(&programs, outputs);
     let holds = Holds::new(voting.is_durable());
     let clock = ClockWatch::new(&settings.clock);
     let leaves_on_sigterm = settings.leaves_on_sigterm.unwrap_or(!voting.is_durable());

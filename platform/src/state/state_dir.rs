@@ -7,7 +7,7 @@ use core::fmt::{self, Write as _};
 use std::ffi::CStr;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
-use heapless::Vec;
+use heapless::{String, Vec};
 use log::Level;
 use midge::{Address, Duration, Instant, Node, State};
 use nix::errno::Errno;
@@ -16,10 +16,8 @@ use nix::sys::stat::Mode;
 use nix::unistd::mkdir;
 
 use crate::discovery::address::{DEFAULT_PORT, parse_address};
-use crate::http::TextBuffer;
-use crate::runtime::StartError;
 use crate::state::council_file::Refusal;
-use crate::sys::files::{self, PATH_BYTES, c_path, checksum, read_all, read_file, replace};
+use crate::sys::files::{self, checksum, read_all, read_file, replace};
 use crate::sys::helper::{self, Helper, Work, error_byte};
 use crate::sys::lines::{each_line, next_word};
 use crate::sys::logger::say;
@@ -45,81 +43,45 @@ const NAME: &CStr = c"peers";
 const NEW_NAME: &CStr = c"peers.new";
 
 /// Why the agent cannot use the directory.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Unusable {
-    Other(OtherOwner),
+    OtherCluster,
+    /// The file `peers` is damaged, or from another program.
+    OtherProgram,
     InUse,
     /// The directory does not exist, and cannot be made.
     Missing(Errno),
-    /// The system refuses this step, such as `open`.
+    /// The system refuses this step, such as "open it".
     System(&'static str, Errno),
-    /// The file `peers` cannot be read.
-    Peers(Errno),
     /// The file `council` cannot be used.
     CouncilFile(Refusal),
 }
 
-const PEERS_REMEDY: &str = "If midge wrote the file, you can remove it: the node keeps its vote";
-
-/// The last remedy in a message, with its consequences.
-const OTHER_DIRECTORY: &str = "You can give another directory, but only if this one has no file `council` of this node. \
-                               Otherwise the node loses its vote, so the cluster may have no leader, or the node may \
-                               found a second one";
-
-/// What to do about an error of the system.
-const fn repair(error: Errno) -> &'static str {
-    match error {
-        Errno::EACCES => "give the agent's user the directory with all its files (chown -R)",
-        _ => "repair it",
-    }
-}
-
 impl fmt::Display for Unusable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Other(owner) => owner.fmt(f),
+        match *self {
+            Self::OtherCluster => f.write_str(
+                "it belongs to another cluster; check --cluster, and give each cluster a directory of its own",
+            ),
+            Self::OtherProgram => f.write_str(
+                "its file `peers` is not from midge, or is damaged. If midge wrote the file, you can remove it: the \
+                 node keeps its vote",
+            ),
             Self::InUse => f.write_str("another agent uses it; give each agent its own directory"),
             Self::Missing(error) => write!(
                 f,
                 "cannot make it: {}; if its disk is not mounted, mount it: the node's vote may be there. Otherwise \
-                 create the directory for the agent's user, or give another one",
-                Reason(*error)
+                 create the directory for the agent's user",
+                Reason(error)
             ),
             Self::System(what, error) => {
-                let (reason, repair) = (Reason(*error), repair(*error));
-                write!(f, "cannot {what} it: {reason}; {repair}. {OTHER_DIRECTORY}")
-            }
-            Self::Peers(error) => {
-                let (reason, repair) = (Reason(*error), repair(*error));
-                write!(
-                    f,
-                    "cannot read the file `peers` in it: {reason}; {repair}. {PEERS_REMEDY}. {OTHER_DIRECTORY}"
-                )
+                let repair = match error {
+                    Errno::EACCES => "give the agent's user the directory with all its files (chown -R)",
+                    _ => "repair it",
+                };
+                write!(f, "cannot {what}: {}; {repair}. In another directory, the node loses its vote", Reason(error))
             }
             Self::CouncilFile(refusal) => refusal.fmt(f),
-        }
-    }
-}
-
-/// The directory belongs to another cluster, or its file `peers` is from another program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OtherOwner {
-    Cluster,
-    Program,
-}
-
-impl fmt::Display for OtherOwner {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Program => write!(
-                f,
-                "its file `peers` is not from midge, or is damaged, and midge would overwrite it. {PEERS_REMEDY}. \
-                 {OTHER_DIRECTORY}"
-            ),
-            Self::Cluster => f.write_str(
-                "it belongs to another cluster; check --cluster, and give each cluster a directory of its own. If \
-                 both are right, its file `peers` is damaged: remove this file, and the node keeps its vote",
-            ),
         }
     }
 }
@@ -149,87 +111,36 @@ pub(crate) struct StateDir {
 }
 
 impl StateDir {
-    fn new(
-        path: &'static str,
-        [directory, lock]: [OwnedFd; 2],
-        cluster: &'static str,
-        start_helper: helper::Start,
-    ) -> Self {
-        Self {
-            path,
-            directory,
-            _lock: lock,
-            cluster,
-            machine: machine(),
-            peers: Vec::new(),
-            start_helper,
-            helper: None,
-            written: 0,
-            wanted: 0,
-            next_write: Instant::ZERO,
-            errors: 0,
-        }
-    }
-
     /// Opens the directory, or creates it, and reads the file `peers`.
-    ///
-    /// # Errors
-    /// The system refuses a step, or the directory is not for this agent.
     #[inline(never)]
     pub(crate) fn open(
         path: &'static str,
         cluster: &'static str,
         start_helper: helper::Start,
-    ) -> Result<Self, StartError> {
-        let refuse = |why| StartError::StateDir(path, why);
-        let opened = open_locked(path).map_err(refuse)?;
-        let mut state = Self::new(path, opened, cluster, start_helper);
+    ) -> Result<Self, Unusable> {
+        let [directory, lock] = open_locked(path)?;
         let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK | OFlag::O_NOFOLLOW;
         let mut space = [0; FILE_BYTES];
-        let text = match openat(&state.directory, NAME, flags, Mode::empty()) {
+        let text = match openat(&directory, NAME, flags, Mode::empty()) {
             Ok(file) => read_all(file, &mut space),
             Err(Errno::ENOENT) => Ok(&[][..]),
             Err(error) => Err(error),
         };
-        let text = text.map_err(|error| refuse(Unusable::Peers(error)))?;
-        if let Some(other) = state.read(text) {
-            return Err(refuse(Unusable::Other(other)));
-        }
-        state.written = checksum(text);
-        Ok(state)
-    }
-
-    /// Reads the members from the text of the file `peers`, and ignores wrong lines. Returns the other owner if the
-    /// directory is not for this agent. A text without a line `cluster` comes from another program. An empty text is
-    /// valid, because a new directory has no file yet.
-    fn read(&mut self, text: &[u8]) -> Option<OtherOwner> {
-        let mut other = (!text.is_empty()).then_some(OtherOwner::Program);
-        each_line(text, &mut |number, mut line| {
-            let word = next_word(&mut line);
-            let value = next_word(&mut line);
-            match word {
-                "cluster" if value == self.cluster => {
-                    other = other.filter(|other| *other != OtherOwner::Program);
-                }
-                "cluster" => other = Some(OtherOwner::Cluster),
-                // The files of 0.1 have this line.
-                "machine" => {}
-                _ => match parse_address(word, DEFAULT_PORT) {
-                    Ok(peer) if value.is_empty() && peer.is_usable() => {
-                        // midge never writes more than `PEERS` members.
-                        let _ = self.peers.push(peer);
-                    }
-                    _ if other.is_none() => say(
-                        Level::Warn,
-                        format_args!("state_dir={} line={number} note=\"ignored\"", self.path),
-                    ),
-                    // So far, the text does not name this cluster. The agent probably refuses the whole file, so a
-                    // warning about one line would not help.
-                    _ => {}
-                },
-            }
-        });
-        other
+        let text = text.map_err(|error| Unusable::System("read the file `peers` in it", error))?;
+        Ok(Self {
+            path,
+            directory,
+            _lock: lock,
+            cluster,
+            machine: machine(),
+            peers: parse_peers(text, cluster)?,
+            start_helper,
+            helper: None,
+            written: checksum(text),
+            wanted: 0,
+            next_write: Instant::ZERO,
+            errors: 0,
+        })
     }
 
     pub(crate) fn parts(&self) -> Parts<'_> {
@@ -264,17 +175,11 @@ impl StateDir {
             return false;
         }
         let changed = update(&mut self.peers, node);
-        let mut space = [0; FILE_BYTES];
-        let mut text = TextBuffer::new(&mut space);
-        // Writing to a text buffer cannot fail, and the longest file fits.
-        let _ = writeln!(text, "# of midge: members last seen alive\ncluster {}", self.cluster);
-        for peer in &self.peers {
-            let _ = writeln!(text, "{peer}");
-        }
-        self.wanted = checksum(text.written());
+        let text = write_text(&self.peers, self.cluster);
+        self.wanted = checksum(text.as_bytes());
         if self.wanted != self.written {
             let directory = Some(self.directory.as_fd());
-            let work = Work { run: write_peers, kind: 0, directory, input: text.written() };
+            let work = Work { run: write_peers, kind: 0, directory, input: text.as_bytes() };
             match Helper::start(self.start_helper, poll, token, &work) {
                 Ok(helper) => self.helper = Some(helper),
                 Err(error) => self.report(&Reason(error)),
@@ -308,26 +213,51 @@ impl StateDir {
     }
 }
 
+/// The members in the text of the file `peers`. Other lines do no harm, and are ignored. A new directory has no file, so
+/// an empty text is valid.
+fn parse_peers(text: &[u8], cluster: &str) -> Result<Vec<Address, PEERS>, Unusable> {
+    let (mut peers, mut is_own) = (Vec::new(), text.is_empty().then_some(true));
+    each_line(text, &mut |_, mut line| {
+        if let Ok(peer) = parse_address(line, DEFAULT_PORT)
+            && peer.is_usable()
+        {
+            // midge never writes more than `PEERS` members.
+            let _ = peers.push(peer);
+        } else if next_word(&mut line) == "cluster" {
+            is_own = Some(next_word(&mut line) == cluster);
+        }
+    });
+    if is_own.ok_or(Unusable::OtherProgram)? { Ok(peers) } else { Err(Unusable::OtherCluster) }
+}
+
+fn write_text(peers: &[Address], cluster: &str) -> String<FILE_BYTES> {
+    let mut text = String::new();
+    // The longest file fits.
+    let _ = writeln!(text, "# of midge: members last seen alive\ncluster {cluster}");
+    for peer in peers {
+        let _ = writeln!(text, "{peer}");
+    }
+    text
+}
+
 /// Opens the directory, or creates it, and locks it. Returns two descriptors of the directory: one to work with, and
 /// one that holds the lock.
 fn open_locked(path: &str) -> Result<[OwnedFd; 2], Unusable> {
-    let mut space = [0; PATH_BYTES];
-    let c_path = c_path(path, &mut space).map_err(Unusable::Missing)?;
-    match mkdir(c_path, Mode::S_IRWXU) {
+    match mkdir(path, Mode::S_IRWXU) {
         Ok(()) | Err(Errno::EEXIST) => {}
         Err(error) => return Err(Unusable::Missing(error)),
     }
     let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
-    let opened = open(c_path, flags, Mode::empty());
+    let opened = open(path, flags, Mode::empty());
     let opened = opened.and_then(|directory| {
         let lock = openat(&directory, c".", flags, Mode::empty())?;
         Ok([directory, lock])
     });
-    let opened = opened.map_err(|error| Unusable::System("open", error))?;
+    let opened = opened.map_err(|error| Unusable::System("open it", error))?;
     match retry_while_taken(Errno::EAGAIN, &mut || files::lock(&opened[1])) {
         Ok(()) => Ok(opened),
         Err(Errno::EAGAIN) => Err(Unusable::InUse),
-        Err(error) => Err(Unusable::System("lock", error)),
+        Err(error) => Err(Unusable::System("lock it", error)),
     }
 }
 
@@ -352,16 +282,9 @@ fn write_peers(socket: &Socket, work: &Work<'_>) {
 /// whether the list has changed.
 fn update<const N: usize>(peers: &mut Vec<Address, PEERS>, node: &Node<N>) -> bool {
     let is_live = |state| matches!(state, State::Alive | State::Suspect);
-    let mut changed = false;
-    let mut at = 0;
-    while let Some(peer) = peers.get(at) {
-        if node.member(*peer).is_some_and(|member| member.state == State::Left) {
-            peers.swap_remove(at);
-            changed = true;
-        } else {
-            at += 1;
-        }
-    }
+    let count = peers.len();
+    peers.retain(|peer| node.member(*peer).is_none_or(|member| member.state != State::Left));
+    let mut changed = peers.len() != count;
     for (_, member) in node.members(0) {
         let address = member.address;
         if member.own || !is_live(member.state) || peers.contains(&address) {
@@ -389,47 +312,32 @@ mod tests {
         Address::v4([10, 0, 0, host], 6434)
     }
 
-    fn state() -> StateDir {
-        let directory = open(c"/", OFlag::O_RDONLY, Mode::empty()).unwrap();
-        let lock = directory.try_clone().unwrap();
-        StateDir::new("/state", [directory, lock], "default", helper::fork)
-    }
-
     #[test]
     fn wrong_lines_are_ignored() {
-        let mut state = state();
         let text = b"# x\ncluster default\nmachine 7\n10.0.0.2:6434\n\xff\nnonsense\n10.0.0\n\
-            10.0.0.3 x\n0.0.0.0:1\n[fd00::1]:7000\n\0\0\0";
-        assert_eq!(state.read(text), None);
-        let peers: std::vec::Vec<_> = state.peers.iter().map(Address::to_string).collect();
-        assert_eq!(peers, ["10.0.0.2:6434", "[fd00::1]:7000"]);
+            10.0.0.3 x\n0.0.0.0:1\n10.0.0.4\n\0\0\0";
+        assert_eq!(parse_peers(text, "default").unwrap(), [address(2), address(4)]);
     }
 
     #[test]
     fn directory_of_another_cluster_or_program_is_refused() {
-        for (text, other) in [
-            (&b"cluster other\n"[..], OtherOwner::Cluster),
-            (b"machine 8\ncluster other\n", OtherOwner::Cluster),
-            (b"cluster\n", OtherOwner::Cluster),
-            (b"machine 8\n", OtherOwner::Program),
-            (b"alice\nbob secret\n", OtherOwner::Program),
-            (b"machine 7\n10.0.0.2:6434\n", OtherOwner::Program),
+        for (text, refusal) in [
+            (&b"machine 8\ncluster other\n"[..], Some(Unusable::OtherCluster)),
+            (b"cluster\n", Some(Unusable::OtherCluster)),
+            (b"alice\nbob secret\n", Some(Unusable::OtherProgram)),
+            (b"machine 7\n10.0.0.2:6434\n", Some(Unusable::OtherProgram)),
+            (b"", None),
         ] {
-            assert_eq!(state().read(text), Some(other));
+            assert_eq!(parse_peers(text, "default").err(), refusal);
         }
-        assert_eq!(state().read(b""), None);
     }
 
     #[test]
-    fn longest_file_fits() {
-        let mut space = [0; FILE_BYTES];
-        let mut text = TextBuffer::new(&mut space);
-        let longest = Address::v6([0x2a; 16], 65_535);
-        let _ = writeln!(text, "# of midge: members last seen alive\ncluster {}", "c".repeat(32));
-        for _ in 0..PEERS {
-            let _ = writeln!(text, "{longest}");
-        }
-        assert!(!text.is_overfull());
+    fn longest_file_is_read_again() {
+        let (peers, cluster) = ([Address::v6([0x2a; 16], 65_535); PEERS], "c".repeat(32));
+        let text = write_text(&peers, &cluster);
+        assert!(text.len() < FILE_BYTES);
+        assert_eq!(parse_peers(text.as_bytes(), &cluster).unwrap(), peers);
     }
 
     #[test]

@@ -1,13 +1,12 @@
 //! Opens, locks, reads and replaces small files.
 
-use core::mem::MaybeUninit;
 use std::ffi::CStr;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 
 use nix::errno::Errno;
 use nix::fcntl::{FlockArg, OFlag, open, openat, renameat};
 use nix::libc;
-use nix::sys::stat::Mode;
+use nix::sys::stat::{Mode, fstat, lstat};
 use nix::unistd::{Whence, fsync, lseek, read};
 
 use crate::sys::os::write_all;
@@ -58,7 +57,7 @@ pub(crate) fn read_in_pieces(
 #[inline(never)]
 pub(crate) fn open_file(path: &str) -> Result<OwnedFd, Errno> {
     let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
-    open(c_path(path, &mut [0; PATH_BYTES])?, flags, Mode::empty())
+    open(path, flags, Mode::empty())
 }
 
 /// Reads an open file, or as many whole lines as fit.
@@ -158,25 +157,16 @@ pub(crate) struct Metadata {
 /// # Errors
 /// Those of statx(2).
 pub(crate) fn read_metadata(fd: RawFd, path: &CStr) -> Result<Metadata, Errno> {
-    // The functions of the C library would add 600 bytes to the program.
-    let mut file = MaybeUninit::<libc::statx>::zeroed();
-    let flags = libc::AT_EMPTY_PATH | libc::AT_SYMLINK_NOFOLLOW;
-    let wanted = libc::STATX_BASIC_STATS;
-    let (path, place) = (path.as_ptr(), file.as_mut_ptr());
-    // SAFETY: the system reads the string `path`, and writes one `statx` to `place`. A `statx` of zeros is valid, so
-    // `file` is initialized in any case.
-    let file = unsafe {
-        Errno::result(libc::syscall(libc::SYS_statx, fd, path, flags, wanted, place))?;
-        file.assume_init()
-    };
-    let device = libc::makedev(file.stx_dev_major, file.stx_dev_minor);
+    // SAFETY: the callers have an open file, or give `AT_FDCWD`.
+    let fd = unsafe { BorrowedFd::borrow_raw(fd) };
+    let file = if path.is_empty() { fstat(fd) } else { lstat(path) }?;
     Ok(Metadata {
-        kind: u32::from(file.stx_mode) & libc::S_IFMT,
-        permissions: u32::from(file.stx_mode) & 0o777,
-        owner: file.stx_uid,
-        bytes: file.stx_size,
-        id: FileId { device, inode: file.stx_ino },
-        is_removed: file.stx_nlink == 0,
+        kind: file.st_mode & libc::S_IFMT,
+        permissions: file.st_mode & 0o777,
+        owner: file.st_uid,
+        bytes: file.st_size as u64,
+        id: FileId { device: file.st_dev, inode: file.st_ino },
+        is_removed: file.st_nlink == 0,
     })
 }
 
@@ -243,6 +233,5 @@ mod tests {
         assert!(status.starts_with(b"Name:\t") && status.len() < 32, "{status:?}");
         assert_eq!(read_file("/proc/self/none", &mut space), Err(Errno::ENOENT));
         assert_eq!(read_file("/proc/self", &mut space), Err(Errno::EISDIR));
-        assert_eq!(read_file(&"x".repeat(1_024), &mut space), Err(Errno::ENAMETOOLONG));
     }
 }

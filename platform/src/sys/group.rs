@@ -2,7 +2,7 @@
 
 use crate::sys::files::read_file;
 use crate::sys::lines::each_line;
-use crate::sys::text::{parse_number, parts};
+use crate::sys::text::parse_number;
 
 /// The agent reads at most this many bytes of `/etc/group`. If the last line is cut off, the agent ignores it.
 const FILE_BYTES: usize = 32 * 1024;
@@ -24,7 +24,7 @@ fn look_up(name: &str) -> Option<u64> {
 fn find(name: &str, file: &[u8]) -> Option<u64> {
     let mut found = None;
     each_line(file, &mut |_, line| {
-        let mut fields = parts(line, b':');
+        let mut fields = line.split(':');
         if found.is_none() && fields.next() == Some(name) {
             fields.next();
             found = fields.next().and_then(|number| parse_number(number.as_bytes()));

@@ -4,11 +4,12 @@
 //! wait for the helper.
 //!
 //! The helper of `midge agent` is a copy of its process (fork(2)). An agent that is embedded in another program must
-//! not fork, so its helper is a thread.
+//! not fork, so its helper is a thread. The loop reaps a helper process at SIGCHLD, like any other child.
 
 use std::os::fd::{AsRawFd, BorrowedFd};
 
 use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
 use nix::libc;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socketpair};
 
@@ -31,8 +32,7 @@ impl Work<'_> {
     /// Makes the socket blocking, and does the work. Without blocking, a result that does not fit into the socket's
     /// buffer would be cut off.
     pub(crate) fn run(&self, socket: &Socket) {
-        // SAFETY: this system call gets only numbers, and no pointer.
-        unsafe { libc::syscall(libc::SYS_fcntl, socket.raw(), libc::F_SETFL, 0) };
+        let _ = fcntl(socket, FcntlArg::F_SETFL(OFlag::empty()));
         (self.run)(socket, self);
     }
 }
@@ -56,17 +56,15 @@ pub(crate) type Start = fn(&Work<'_>, Socket) -> Result<libc::pid_t, Errno>;
 /// No memory is left, or the system allows no further process.
 pub(crate) fn fork(work: &Work<'_>, socket: Socket) -> Result<libc::pid_t, Errno> {
     // SAFETY: the agent has one thread, and the copy ends below.
-    let process = unsafe { os::fork_silently()? };
-    if process != 0 {
-        return Ok(process);
+    if let Some(child) = unsafe { os::fork() }? {
+        return Ok(child.as_raw());
     }
     let kept = [socket.raw(), work.directory.map_or(-1, |fd| fd.as_raw_fd())];
     // SAFETY: nothing in this copy uses the closed descriptors, or drops the values that own them.
     unsafe { os::close_files(libc::STDERR_FILENO + 1, &kept) };
     os::survive_failed_writes();
     work.run(&socket);
-    // SAFETY: the copy ends here; nothing of the agent is run or dropped in it.
-    unsafe { libc::_exit(0) }
+    os::exit(0)
 }
 
 /// Does the work in the calling thread, which waits for it. The result has to fit into the buffer of the socket.
@@ -78,8 +76,6 @@ pub(crate) const IN_PLACE: Start = |work, socket| {
 /// A helper whose result has not been read completely.
 #[derive(Debug)]
 pub(crate) struct Helper {
-    /// The process id, or 0 for a thread.
-    process: libc::pid_t,
     socket: Socket,
 }
 
@@ -98,8 +94,8 @@ impl Helper {
         let (near, far) = socketpair(AddressFamily::Unix, SockType::Stream, None, flags)?;
         let socket = Socket::from(near);
         poll.add(&socket, token, Interest::Read)?;
-        let process = start(work, far.into())?;
-        Ok(Self { process, socket })
+        start(work, far.into())?;
+        Ok(Self { socket })
     }
 
     /// Reads the next part of the result into `space`. Returns its length, which is 0 after the last part.
@@ -107,13 +103,7 @@ impl Helper {
     /// # Errors
     /// Those of recv(2). `EAGAIN` = the next part has not arrived yet.
     pub(crate) fn read(&self, space: &mut [u8]) -> Result<usize, Errno> {
-        let len = self.socket.receive(space)?;
-        if len == 0 && self.process != 0 {
-            // This does not take long: the helper has closed its socket, so it is about to end.
-            // SAFETY: the pointer for the status is null, so the call writes to no memory.
-            unsafe { libc::waitpid(self.process, core::ptr::null_mut(), libc::__WALL) };
-        }
-        Ok(len)
+        self.socket.receive(space)
     }
 }
 
@@ -137,7 +127,7 @@ mod tests {
     const LONG: usize = 1 << 20;
 
     #[test]
-    fn helper_sends_its_result_and_ends() {
+    fn helper_sends_a_long_result_completely() {
         let poll = Poll::new().unwrap();
         let work = Work {
             run: |socket, _| {
@@ -159,8 +149,5 @@ mod tests {
             }
         }
         assert!(result.len() == LONG && result.iter().all(|byte| *byte == b'x'), "complete");
-        // SAFETY: as in `read`.
-        let again = unsafe { libc::waitpid(helper.process, core::ptr::null_mut(), libc::__WALL) };
-        assert_eq!(Errno::result(again), Err(Errno::ECHILD), "the helper has ended");
     }
 }

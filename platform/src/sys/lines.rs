@@ -1,82 +1,48 @@
 //! Splits the texts of files and options into lines, words and items. The same encodings, line ends and blanks are
 //! valid in all files.
 
-use crate::sys::text::parts;
-
-/// Turns two bytes of UTF-16 into a number.
-type ByteOrder = fn([u8; 2]) -> u16;
-
-/// The longest line of a UTF-16 text, in bytes after the conversion to UTF-8. The comment does not count.
-const UTF_16_LINE_BYTES: usize = 1_024;
+/// The longest text that midge reads has 64 KiB. Two bytes of UTF-16 become three at most in UTF-8.
+const DECODED_BYTES: usize = 96 * 1_024;
 
 /// Removes the comment (`#`) of each line, and the blanks around the rest. If any text is left, calls `take` with the
-/// number of the line and this text. The first line has the number 1. A line of invalid UTF-8 becomes `?`, and so does
-/// a UTF-16 line that is too long.
-#[inline(never)]
+/// number of the line, from 1 on, and this text. A line ends with LF, CR or CR LF.
+///
+/// The text is UTF-8, unless it begins with a byte order mark of UTF-16. A line of invalid UTF-8 becomes `?`.
 pub(crate) fn each_line(text: &[u8], take: &mut dyn FnMut(u32, &str)) {
-    let (mut rest, utf_16) = without_mark(text);
-    let mut space = [0; UTF_16_LINE_BYTES];
+    match text {
+        [0xFF, 0xFE, ..] => each_line_of_utf_16(text, u16::from_le_bytes, take),
+        [0xFE, 0xFF, ..] => each_line_of_utf_16(text, u16::from_be_bytes, take),
+        _ => each_line_of_utf_8(text, take),
+    }
+}
+
+/// This function is not inlined, so that only such texts need its stack.
+#[inline(never)]
+fn each_line_of_utf_16(text: &[u8], order: fn([u8; 2]) -> u16, take: &mut dyn FnMut(u32, &str)) {
+    let mut decoded = heapless::Vec::<u8, DECODED_BYTES>::new();
+    for character in char::decode_utf16(text.as_chunks().0.iter().copied().map(order)) {
+        let _ =
+            decoded.extend_from_slice(character.unwrap_or('?').encode_utf8(&mut [0; 4]).as_bytes());
+    }
+    each_line_of_utf_8(&decoded, take);
+    // The text may contain keys.
+    wipe(&mut decoded);
+}
+
+fn each_line_of_utf_8(mut text: &[u8], take: &mut dyn FnMut(u32, &str)) {
     let mut number = 0;
-    while !rest.is_empty() {
-        let (line, next) = split_line(rest, utf_16);
-        let line = match utf_16 {
-            Some(order) => to_utf8(line, order, &mut space),
-            None => {
-                let end = line.iter().position(|byte| *byte == b'#').unwrap_or(line.len());
-                str::from_utf8(&line[..end]).unwrap_or("?")
-            }
-        };
-        let line = trim(line);
+    while !text.is_empty() {
+        let end = text.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
+        let (line, rest) = text.split_at(end.unwrap_or(text.len()));
+        let line = line.split(|byte| *byte == b'#').next().unwrap_or_default();
+        // A byte order mark counts as a blank.
+        let line = trim(str::from_utf8(line).unwrap_or("?"));
         number += 1;
         if !line.is_empty() {
             take(number, line);
         }
-        rest = next;
+        text = rest.strip_prefix(b"\r\n").or(rest.get(1..)).unwrap_or_default();
     }
-    // The text may contain keys.
-    wipe(&mut space);
-}
-
-/// Returns the text without its byte order mark, and the byte order if the text is UTF-16. A text without a mark counts
-/// as UTF-16 if exactly one of its first two bytes is 0, because an ASCII character in UTF-16 has one byte that is 0.
-fn without_mark(text: &[u8]) -> (&[u8], Option<ByteOrder>) {
-    match text {
-        [0xEF, 0xBB, 0xBF, rest @ ..] => (rest, None),
-        [0xFF, 0xFE, rest @ ..] => (rest, Some(u16::from_le_bytes)),
-        [0xFE, 0xFF, rest @ ..] => (rest, Some(u16::from_be_bytes)),
-        [1..=255, 0, ..] => (text, Some(u16::from_le_bytes)),
-        [0, 1..=255, ..] => (text, Some(u16::from_be_bytes)),
-        _ => (text, None),
-    }
-}
-
-/// Returns the first line without its end, and the rest. A line ends with LF, CR or CR LF.
-fn split_line(text: &[u8], utf_16: Option<ByteOrder>) -> (&[u8], &[u8]) {
-    let width = if utf_16.is_some() { 2 } else { 1 };
-    let character = |at: usize| match (utf_16, text.get(at..at + width)) {
-        (Some(order), Some(&[one, two])) => order([one, two]),
-        (None, Some(&[byte])) => byte.into(),
-        _ => 0,
-    };
-    let is_end = |at: &usize| matches!(character(*at), 0xA | 0xD);
-    let end = (0..text.len()).step_by(width).find(is_end).unwrap_or(text.len());
-    let has_both = character(end) == 0xD && character(end + width) == 0xA;
-    let next = end + if has_both { 2 * width } else { width };
-    (&text[..end], text.get(next..).unwrap_or_default())
-}
-
-/// Writes a UTF-16 line into `space` as UTF-8, without its comment.
-fn to_utf8<'s>(line: &[u8], order: ByteOrder, space: &'s mut [u8; UTF_16_LINE_BYTES]) -> &'s str {
-    let mut len = 0;
-    for character in char::decode_utf16(line.as_chunks().0.iter().copied().map(order)) {
-        let character = character.unwrap_or('?');
-        if character == '#' {
-            break;
-        }
-        let Some(place) = space.get_mut(len..len + character.len_utf8()) else { return "?" };
-        len += character.encode_utf8(place).len();
-    }
-    str::from_utf8(&space[..len]).unwrap_or("?")
 }
 
 /// Overwrites secret bytes.
@@ -108,7 +74,7 @@ pub(crate) fn next_word<'a>(line: &mut &'a str) -> &'a str {
 /// The items of a list with commas between them. One more comma may follow the last item.
 pub(crate) fn items(list: &str) -> impl Iterator<Item = &str> {
     let list = trim(list);
-    parts(list.trim_suffix(','), b',').map(trim)
+    list.trim_suffix(',').split(',').map(trim)
 }
 
 #[cfg(test)]
@@ -147,22 +113,8 @@ mod tests {
                 assert_eq!(lines(format!("\u{feff}{text}").as_bytes()), expected);
                 assert_eq!(lines(&utf_16(b"\xff\xfe", u16::to_le_bytes, text)), expected);
                 assert_eq!(lines(&utf_16(b"\xfe\xff", u16::to_be_bytes, text)), expected);
-                assert_eq!(lines(&utf_16(b"", u16::to_le_bytes, text)), expected);
-                assert_eq!(lines(&utf_16(b"", u16::to_be_bytes, text)), expected);
             }
         }
-    }
-
-    #[test]
-    fn line_in_utf_16_becomes_a_question_mark_if_it_is_too_long() {
-        let read = |line: &str| {
-            let text: Vec<_> = line.encode_utf16().flat_map(u16::to_le_bytes).collect();
-            lines(&text).remove(0).1
-        };
-        let longest = "x".repeat(UTF_16_LINE_BYTES);
-        assert_eq!(read(&longest), longest);
-        assert_eq!(read(&format!("{longest}x")), "?");
-        assert_eq!(read(&format!("x#{longest}")), "x");
     }
 
     #[test]

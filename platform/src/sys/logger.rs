@@ -7,16 +7,15 @@
 mod stderr;
 
 use std::fmt::{self, Write as _};
-use std::os::fd::AsRawFd;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use log::{Level, LevelFilter, Log, Metadata, Record};
-use nix::libc::S_IFREG;
+use nix::libc::{S_IFMT, S_IFREG};
+use nix::sys::stat::fstat;
 
-use crate::sys::files::{FileId, read_metadata};
 use crate::sys::os;
 use crate::sys::redact::hide_keys;
-use crate::sys::text::{cut, parse_number, printable, same_word};
+use crate::sys::text::printable;
 
 /// The greatest length of a line in bytes, including its line feed. Longer lines are truncated.
 const LINE_BYTES: usize = 1024;
@@ -65,8 +64,9 @@ impl Log for Stderr {
 /// Finds out whether stderr is the journal. If so, lines begin with a priority. `journal` is the value of
 /// JOURNAL_STREAM (systemd.exec(5)).
 pub(crate) fn find_journal(journal: Option<&str>) {
-    let is_journal = journal.is_some_and(|journal| {
-        read_metadata(os::stderr().as_raw_fd(), c"").is_ok_and(|file| has_id(file.id, journal))
+    let is_journal = journal.zip(fstat(os::stderr()).ok()).is_some_and(|(journal, file)| {
+        let mut id = heapless::String::<48>::new();
+        write!(id, "{}:{}", file.st_dev, file.st_ino).is_ok() && id == journal
     });
     PRIORITIES.store(is_journal, Ordering::Relaxed);
 }
@@ -92,15 +92,7 @@ pub(crate) fn never_wait() {
 }
 
 fn stderr_kind() -> Option<u32> {
-    read_metadata(os::stderr().as_raw_fd(), c"").ok().map(|file| file.kind)
-}
-
-/// Whether a file has this id, which is `DEVICE:INODE` in decimal.
-fn has_id(file: FileId, id: &str) -> bool {
-    cut(id, b':').is_some_and(|(device, inode)| {
-        parse_number(device.as_bytes()) == Some(file.device)
-            && parse_number(inode.as_bytes()) == Some(file.inode)
-    })
+    fstat(os::stderr()).ok().map(|file| file.st_mode & S_IFMT)
 }
 
 /// Writes a line if its level is on. Use this function instead of the macros of `log`, which add more code to each
@@ -140,7 +132,7 @@ pub(crate) const LEVELS: [(&str, LevelFilter); 5] = [
 ];
 
 pub(crate) fn find_level(name: &str) -> Option<(&'static str, LevelFilter)> {
-    LEVELS.iter().copied().find(|(level, _)| same_word(level.as_bytes(), name.as_bytes()))
+    LEVELS.iter().copied().find(|(level, _)| level.eq_ignore_ascii_case(name))
 }
 
 pub(crate) fn dropped() -> u32 {

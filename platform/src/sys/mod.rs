@@ -8,6 +8,7 @@ pub(crate) mod helper;
 pub(crate) mod image;
 pub(crate) mod lines;
 pub(crate) mod logger;
+pub mod monotonic;
 pub(crate) mod os;
 #[cfg(test)]
 pub(crate) mod own_descriptors;

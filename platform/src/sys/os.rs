@@ -1,30 +1,33 @@
-//! What the operating system provides, such as clocks and signals; and static memory that is handed out once.
+//! The process: its arguments, descriptors, limits, signals, memory and children.
 
 use core::fmt;
+use core::mem::MaybeUninit;
+use core::num::NonZero;
 use std::cell::UnsafeCell;
 use std::ffi::{CStr, c_char};
 use std::os::fd::{AsRawFd, BorrowedFd, IntoRawFd, RawFd};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::{thread, time};
 
 use midge::Duration;
-use midge::words::line;
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, open};
 use nix::libc;
+use nix::sys::mman::{MapFlags, ProtFlags, mmap_anonymous};
+use nix::sys::prctl::{set_dumpable, set_pdeathsig};
 use nix::sys::resource::Resource::RLIMIT_NOFILE;
-use nix::sys::resource::{getrlimit, setrlimit};
+use nix::sys::resource::{Resource, getrlimit};
 use nix::sys::signal::{SigSet, Signal};
 use nix::sys::stat::Mode;
-use nix::unistd::write;
+use nix::time::ClockId;
+use nix::unistd::{self, ForkResult, Pid, getpid, getppid, write};
 
-use crate::clock::monotonic::clock_ns;
-pub(crate) use crate::clock::monotonic::now;
-use crate::sys::text::cut;
+use super::monotonic::clock_ns;
+pub(crate) use super::monotonic::now;
 
 /// Unix time in milliseconds; 0 if the system cannot tell it.
 pub(crate) fn unix_ms() -> u64 {
-    clock_ns(libc::CLOCK_REALTIME) as u64 / 1_000_000
+    clock_ns(ClockId::CLOCK_REALTIME) as u64 / 1_000_000
 }
 
 /// Returns a random number, or the monotonic time if the system gives no random bytes. Machines that were restored from
@@ -76,8 +79,8 @@ pub(crate) fn fill_random(buffer: &mut [u8]) -> Result<(), Errno> {
 
 /// Hides the memory of this process from core dumps, and from other processes of the same user, until execve(2).
 pub(crate) fn hide_memory() {
-    // SAFETY: all arguments of this system call are numbers. It fails only for wrong ones.
-    unsafe { libc::prctl(libc::PR_SET_DUMPABLE, 0, 0, 0, 0) };
+    // This fails only for wrong arguments.
+    let _ = set_dumpable(false);
 }
 
 /// How long a starting agent waits for a port, a socket or a lock that another process has.
@@ -114,124 +117,55 @@ pub(crate) fn open_standard_files() {
 /// After this call, a write to a pipe without a reader, or beyond the limit for the size of files (`ulimit -f`), fails
 /// instead of killing the process.
 pub(crate) fn survive_failed_writes() {
-    let mut signals = SigSet::empty();
-    signals.add(Signal::SIGPIPE);
-    signals.add(Signal::SIGXFSZ);
     // This fails only for wrong arguments.
-    let _ = signals.thread_block();
+    let _ = (Signal::SIGPIPE | Signal::SIGXFSZ).thread_block();
 }
 
 /// Restores the default action of a signal. Without this call, a process ignores the signals that its parent ignored.
+/// The signal is a number, because `nix` knows no real-time signals.
 pub(crate) fn reset_signal(signal: i32) {
     // SAFETY: the default action has no handler.
-    unsafe { set_signal(signal, [0; _]) };
+    unsafe { libc::signal(signal, libc::SIG_DFL) };
 }
 
-/// A signal handler with the arguments for `SA_SIGINFO`: see sigaction(2).
-pub(crate) type Handler = extern "C" fn(i32, *mut libc::siginfo_t, *mut libc::c_void);
+/// Sends a signal to a process, or to a process group if the number is negative.
+pub(crate) fn send_signal(receiver: Pid, signal: i32) {
+    // SAFETY: all arguments are numbers.
+    unsafe { libc::kill(receiver.as_raw(), signal) };
+}
 
-/// The `struct sigaction` of the kernel: handler, flags, the function that the handler returns to, and a mask of 8
-/// bytes. On 32-bit processors, the mask takes two numbers.
-pub(crate) type Action = [usize; 5];
+/// The argument of kill(2) for the process group that this process leads.
+pub(crate) const fn group_of(leader: Pid) -> Pid {
+    Pid::from_raw(-leader.as_raw())
+}
 
-/// With `SA_ONSTACK`, a handler runs on the alternate stack if there is one. In a program that uses this crate as a
-/// library, the normal stack of a thread may be too small for a handler.
-const HANDLER_FLAGS: usize = (libc::SA_SIGINFO | libc::SA_ONSTACK) as usize;
-
-/// Installs a handler for a signal.
+/// Forks this process. Returns the id of the child, and `None` in the child. The child has no blocked signals, and the
+/// kernel kills it when the parent ends.
 ///
 /// # Safety
-/// The handler must be safe to call between any two instructions of the process.
-pub(crate) unsafe fn handle_signal(signal: i32, handler: Handler) {
+/// The process has one thread. The child ends with [`exit`] or `execve`, and drops nothing that it has inherited.
+pub(crate) unsafe fn fork() -> Result<Option<Pid>, Errno> {
+    let parent = getpid();
     // SAFETY: the caller promises it.
-    unsafe { set_signal(signal, action(handler as usize)) };
-}
-
-/// On x86-64, the process has to supply the function that a handler returns to.
-#[cfg(target_arch = "x86_64")]
-fn action(handler: usize) -> Action {
-    const SA_RESTORER: usize = 0x0400_0000;
-    [handler, HANDLER_FLAGS | SA_RESTORER, resume as *const () as usize, 0, 0]
-}
-
-/// Continues where the signal interrupted the thread: rt_sigreturn(2).
-#[cfg(target_arch = "x86_64")]
-#[unsafe(naked)]
-extern "C" fn resume() {
-    core::arch::naked_asm!("mov eax, 15", "syscall");
-}
-
-#[cfg(not(target_arch = "x86_64"))]
-fn action(handler: usize) -> Action {
-    [handler, HANDLER_FLAGS, 0, 0, 0]
-}
-
-/// # Safety
-/// As for `handle_signal`, if `action` has a handler.
-unsafe fn set_signal(signal: i32, action: Action) {
-    // SAFETY: the pointer is to an action; the caller promises the rest.
-    unsafe { sigaction(signal, action.as_ptr(), core::ptr::null_mut()) };
-}
-
-pub(crate) fn signal_action(signal: i32) -> Action {
-    let mut action: Action = [0; _];
-    // SAFETY: nothing is changed, and there is as much space as the kernel writes.
-    unsafe { sigaction(signal, core::ptr::null(), action.as_mut_ptr()) };
-    action
-}
-
-/// rt_sigaction(2).
-///
-/// # Safety
-/// As for `handle_signal`, if there is a handler in `new`; each pointer is null, or to an `Action`.
-#[inline(never)]
-unsafe fn sigaction(signal: i32, new: *const usize, old: *mut usize) {
-    // `sigaction` of the C library would add 1,000 bytes to the program.
-    // SAFETY: the caller promises it. The system call fails only for wrong arguments.
-    unsafe { libc::syscall(libc::SYS_rt_sigaction, signal, new, old, 8_usize) };
-}
-
-/// Forks this process, and returns what fork(2) returns. The child has no blocked signals, and the kernel kills it when
-/// the parent ends. The parent gets `end_signal` when the child ends, or no signal if this is 0.
-///
-/// # Errors
-/// The system has no memory left, or allows no more processes.
-///
-/// # Safety
-/// The process has one thread. The child ends with `_exit` or `execve`, and until then drops nothing that it
-/// has inherited.
-#[inline(never)]
-pub(crate) unsafe fn fork(end_signal: i32) -> Result<libc::pid_t, Errno> {
-    // `fork` of the C library also handles threads, which would add 2 KB to the program.
-    // SAFETY: the caller promises what is needed; all arguments of the system calls are numbers.
-    unsafe {
-        let own = libc::getpid();
-        let pid = Errno::result(libc::syscall(libc::SYS_clone, end_signal, 0, 0, 0, 0))?;
-        if pid == 0 {
-            let _ = SigSet::empty().thread_set_mask();
-            libc::syscall(libc::SYS_prctl, libc::PR_SET_PDEATHSIG, libc::SIGKILL, 0, 0, 0);
-            // The parent may have ended before prctl(2).
-            if libc::getppid() != own {
-                exit(0);
-            }
-        }
-        Ok(pid as libc::pid_t)
+    if let ForkResult::Parent { child } = unsafe { unistd::fork() }? {
+        return Ok(Some(child));
     }
+    // These calls fail only for wrong arguments.
+    let _ = (SigSet::empty().thread_set_mask(), set_pdeathsig(Signal::SIGKILL));
+    // The parent may have ended before that.
+    if getppid() != parent {
+        exit(0);
+    }
+    Ok(None)
 }
 
-/// Like [`fork`], but the parent gets no signal when the child ends. For the agent, SIGCHLD means that one of its
-/// programs has ended, and this child is none of them.
-///
-/// QEMU can only start children that end with SIGCHLD. Under QEMU, the parent therefore gets this signal.
-///
-/// # Errors
-/// Those of [`fork`].
-///
-/// # Safety
-/// That of [`fork`].
-pub(crate) unsafe fn fork_silently() -> Result<libc::pid_t, Errno> {
-    // SAFETY: the caller promises what is needed.
-    unsafe { fork(0).or_else(|_| fork(libc::SIGCHLD)) }
+/// Maps zeroed memory for one value, which is never freed. Pages take no RAM before their first use. `sharing` is
+/// `MAP_PRIVATE`, or `MAP_SHARED` if forked children have to see changes.
+pub(crate) fn map_zeroed<T>(sharing: MapFlags) -> Result<&'static mut MaybeUninit<T>, Errno> {
+    let bytes = NonZero::new(size_of::<T>()).ok_or(Errno::EINVAL)?;
+    let protection = ProtFlags::PROT_READ | ProtFlags::PROT_WRITE;
+    // SAFETY: the kernel chooses an unused address at the start of a page, and nothing else refers to the mapping.
+    unsafe { Ok(mmap_anonymous(None, bytes, protection, sharing)?.cast().as_mut()) }
 }
 
 /// The last descriptor that `close_files` closes before Linux 5.9. A new descriptor gets the lowest free number, and an
@@ -248,6 +182,7 @@ pub(crate) unsafe fn close_files(first: RawFd, kept: &[RawFd]) {
     loop {
         let next_kept = kept.iter().copied().filter(|fd| *fd >= from).min();
         let last = next_kept.map_or(RawFd::MAX, |fd| fd - 1);
+        // Neither `nix` nor musl has this call.
         // SAFETY: the caller promises it, and all arguments are numbers.
         if from <= last && unsafe { libc::syscall(libc::SYS_close_range, from, last, 0) } != 0 {
             for fd in from..=last.min(LAST_DESCRIPTOR) {
@@ -316,10 +251,7 @@ impl Strings {
     /// The value of an environment variable, if it is UTF-8.
     #[inline(never)]
     pub(crate) fn variable(self, name: &str) -> Option<&'static str> {
-        self.filter_map(|entry| entry.to_str().ok()).find_map(|entry| {
-            let (key, value) = cut(entry, b'=')?;
-            (key == name).then_some(value)
-        })
+        self.filter_map(|entry| entry.to_str().ok()?.strip_prefix(name)?.strip_prefix('=')).next()
     }
 
     #[cfg(test)]
@@ -349,97 +281,48 @@ impl Iterator for Strings {
 }
 
 /// A system error, shown as text. Errors that an operator is unlikely to see are shown as numbers: the texts of all
-/// errors would take 2 KB.
+/// errors would take 5 kB.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reason(pub(crate) Errno);
 
-/// The errors that have a text.
-const REASONS: [Errno; 26] = [
-    Errno::EPERM,
-    Errno::ENOENT,
-    Errno::EIO,
-    Errno::EAGAIN,
-    Errno::ENOMEM,
-    Errno::EACCES,
-    Errno::EEXIST,
-    Errno::ENOTDIR,
-    Errno::EISDIR,
-    Errno::EINVAL,
-    Errno::ENFILE,
-    Errno::EMFILE,
-    Errno::EFBIG,
-    Errno::ENOSPC,
-    Errno::ESPIPE,
-    Errno::EROFS,
-    Errno::EPIPE,
-    Errno::ENAMETOOLONG,
-    Errno::ELOOP,
-    Errno::EPROTOTYPE,
-    Errno::EAFNOSUPPORT,
-    Errno::EADDRINUSE,
-    Errno::ENETUNREACH,
-    Errno::ECONNRESET,
-    Errno::ECONNREFUSED,
-    Errno::EHOSTUNREACH,
-];
-
-/// The texts of `REASONS`, in the same order.
-const WORDS: &str = "\
-Operation not permitted
-No such file or directory
-Input/output error
-Resource temporarily unavailable
-Out of memory
-Permission denied
-File exists
-Not a directory
-Is a directory
-Invalid argument
-Too many open files in system
-Too many open files
-File too large
-No space left on device
-Is a pipe
-Read-only file system
-Broken pipe
-File name too long
-Too many levels of symbolic links
-Protocol wrong type for socket
-Address family not supported
-Address already in use
-Network is unreachable
-Connection reset by peer
-Connection refused
-No route to host
-";
-
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match REASONS.iter().position(|error| *error == self.0) {
-            Some(at) => f.write_str(line(WORDS, at)),
-            None => write!(f, "error {}", self.0 as i32),
-        }
+        f.write_str(match self.0 {
+            Errno::EPERM => "Operation not permitted",
+            Errno::ENOENT => "No such file or directory",
+            Errno::EIO => "Input/output error",
+            Errno::EAGAIN => "Resource temporarily unavailable",
+            Errno::ENOMEM => "Out of memory",
+            Errno::EACCES => "Permission denied",
+            Errno::EEXIST => "File exists",
+            Errno::ENOTDIR => "Not a directory",
+            Errno::EISDIR => "Is a directory",
+            Errno::EINVAL => "Invalid argument",
+            Errno::ENFILE => "Too many open files in system",
+            Errno::EMFILE => "Too many open files",
+            Errno::EFBIG => "File too large",
+            Errno::ENOSPC => "No space left on device",
+            Errno::ESPIPE => "Is a pipe",
+            Errno::EROFS => "Read-only file system",
+            Errno::EPIPE => "Broken pipe",
+            Errno::ENAMETOOLONG => "File name too long",
+            Errno::ELOOP => "Too many levels of symbolic links",
+            Errno::EPROTOTYPE => "Protocol wrong type for socket",
+            Errno::EAFNOSUPPORT => "Address family not supported",
+            Errno::EADDRINUSE => "Address already in use",
+            Errno::ENETUNREACH => "Network is unreachable",
+            Errno::ECONNRESET => "Connection reset by peer",
+            Errno::ECONNREFUSED => "Connection refused",
+            Errno::EHOSTUNREACH => "No route to host",
+            other => return write!(f, "error {}", other as i32),
+        })
     }
 }
 
-/// A static value that is handed out once. A value of zeroes takes no memory before the first write.
-pub(crate) struct Slot<T>(UnsafeCell<T>);
-
-/// The addresses of the slots that were handed out. A flag in the slot itself would be written at once. Then the system
-/// would need a page of memory for the slot even before the value is written.
-static TAKEN: [AtomicUsize; 16] = [const { AtomicUsize::new(0) }; 16];
-
-/// Marks the slot at this address as handed out. Returns `true` only the first time. Two threads cannot both get
-/// `true`: both search [`TAKEN`] from the start, and no entry is ever removed.
-fn is_first(slot: usize) -> bool {
-    for place in &TAKEN {
-        match place.compare_exchange(0, slot, Ordering::AcqRel, Ordering::Acquire) {
-            Ok(_) => return true,
-            Err(taken) if taken == slot => return false,
-            Err(_) => {}
-        }
-    }
-    false
+/// A static value that is handed out once.
+pub(crate) struct Slot<T> {
+    value: UnsafeCell<T>,
+    is_taken: AtomicBool,
 }
 
 // SAFETY: only `take` hands out the value, and only once. `Send` allows moving it to the thread that gets it.
@@ -447,37 +330,24 @@ unsafe impl<T: Send> Sync for Slot<T> {}
 
 impl<T> Slot<T> {
     pub(crate) const fn new(value: T) -> Self {
-        Self(UnsafeCell::new(value))
+        Self { value: UnsafeCell::new(value), is_taken: AtomicBool::new(false) }
     }
 
     /// Returns the value at the first call, and `None` after that.
     #[expect(clippy::mut_from_ref, reason = "it is handed out once")]
     pub(crate) fn take(&'static self) -> Option<&'static mut T> {
-        let value = self.0.get();
-        // SAFETY: a static slot keeps its address, and `is_first` is true only once for an address.
-        is_first(value.addr()).then(|| unsafe { &mut *value })
+        // SAFETY: only one call finds the flag unset.
+        (!self.is_taken.swap(true, Ordering::Relaxed)).then(|| unsafe { &mut *self.value.get() })
     }
 }
 
-/// A resource that `ulimit` limits.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Resource {
-    /// The number of open descriptors.
-    Descriptors,
-    /// The real-time priority that a process may take.
-    RealTimePriority,
+pub(crate) fn soft_limit(resource: Resource) -> usize {
+    getrlimit(resource).map_or(0, |(soft, _)| usize::try_from(soft).unwrap_or(usize::MAX))
 }
 
-/// The soft limit of this process.
-pub(crate) fn limit(resource: Resource) -> usize {
-    let resource = match resource {
-        Resource::Descriptors => libc::RLIMIT_NOFILE,
-        Resource::RealTimePriority => libc::RLIMIT_RTPRIO,
-    };
-    let mut limit = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
-    // SAFETY: the kernel writes one `rlimit`.
-    unsafe { libc::getrlimit(resource, &raw mut limit) };
-    usize::try_from(limit.rlim_cur).unwrap_or(usize::MAX)
+/// How many files this process may have open.
+pub(crate) fn descriptor_limit() -> usize {
+    soft_limit(RLIMIT_NOFILE)
 }
 
 /// The soft limit of open files before it was raised; 0 = it was not raised.
@@ -485,7 +355,7 @@ static FORMER_DESCRIPTORS: AtomicUsize = AtomicUsize::new(0);
 
 /// Raises the soft limit of open files to `needed`, or as far as the hard limit allows.
 pub(crate) fn raise_descriptor_limit(needed: usize) {
-    let former = limit(Resource::Descriptors);
+    let former = descriptor_limit();
     if former < needed {
         FORMER_DESCRIPTORS.store(former, Ordering::Relaxed);
         set_descriptor_limit(needed);
@@ -500,18 +370,20 @@ pub(crate) fn restore_descriptor_limit() {
     }
 }
 
+/// After a failure, the limit is as before, and the agent adapts to it.
 fn set_descriptor_limit(soft: usize) {
-    if let Ok((_, hard)) = getrlimit(RLIMIT_NOFILE) {
-        // After a failure, the limit is as before, and the agent adapts to it.
-        let _ = setrlimit(RLIMIT_NOFILE, hard.min(soft as _), hard);
-    }
+    let Ok((_, hard)) = getrlimit(RLIMIT_NOFILE) else { return };
+    let limit = libc::rlimit { rlim_cur: hard.min(soft as _), rlim_max: hard };
+    // `setrlimit` of musl would link its support for threads.
+    // SAFETY: the kernel reads one `rlimit`. The null pointer means that it writes none.
+    unsafe { libc::prlimit(0, libc::RLIMIT_NOFILE, &raw const limit, core::ptr::null_mut()) };
 }
 
 #[cfg(test)]
 mod tests {
     use nix::errno::Errno;
 
-    use super::{PATIENCE, Slot, fill_random, now, retry_while_taken, unix_ms};
+    use super::{PATIENCE, now, retry_while_taken};
 
     #[test]
     fn retry_while_taken_tries_again_only_after_the_given_error_and_for_a_limited_time() {
@@ -533,24 +405,5 @@ mod tests {
             Err(Errno::EACCES)
         });
         assert_eq!((failed, tries), (Err(Errno::EACCES), 1));
-    }
-
-    #[test]
-    fn slot_returns_its_value_once() {
-        static SLOT: Slot<u32> = Slot::new(7);
-        let value = SLOT.take().expect("nobody took it before");
-        *value += 1;
-        assert_eq!(*value, 8);
-        assert!(SLOT.take().is_none());
-    }
-
-    #[test]
-    fn random_bytes_differ_and_clocks_run() {
-        let (mut a, mut b) = ([0; 32], [0; 32]);
-        fill_random(&mut a).unwrap();
-        fill_random(&mut b).unwrap();
-        assert_ne!(a, b);
-        assert!(now() > midge::Instant::ZERO);
-        assert!(unix_ms() > 1_700_000_000_000);
     }
 }

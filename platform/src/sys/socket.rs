@@ -9,8 +9,7 @@ use nix::libc;
 use nix::sys::socket::{
     self, AddressFamily, MsgFlags, Shutdown, SockFlag, SockType, SockaddrLike, UnixAddr,
 };
-
-use crate::sys::files::read_metadata;
+use nix::sys::stat::lstat;
 
 /// A non-blocking socket. Only a helper process or helper thread makes its socket blocking.
 #[derive(Debug)]
@@ -212,9 +211,7 @@ impl SocketPath {
     /// Whether this process sees the socket or its directory through a mount, although it has been removed. A new one
     /// at the original path stays out of its sight. The path may be a symbolic link to the socket.
     pub(crate) fn is_stale_mount(self) -> bool {
-        let is_removed = |path: &CPath| {
-            read_metadata(libc::AT_FDCWD, path.as_c_str()).is_ok_and(|it| it.is_removed)
-        };
+        let is_removed = |path: &CPath| lstat(path.as_c_str()).is_ok_and(|it| it.st_nlink == 0);
         core::iter::successors(self.c_path(), follow_link)
             .take(MAX_LINKS)
             .any(|path| is_removed(&path) || is_removed(&directory_of(&path)))

@@ -4,8 +4,7 @@
 use log::Level;
 use midge::{Duration, Instant, Node};
 use nix::errno::Errno;
-use nix::libc;
-use nix::sys::socket::{AddressFamily, SockType};
+use nix::sys::socket::{AddressFamily, MsgFlags, SockType, UnixAddr, sendto};
 
 use crate::sys::logger::say;
 use crate::sys::os::{Reason, Strings};
@@ -21,22 +20,6 @@ const LEAST_PAUSE: Duration = Duration::from_millis(100);
 /// The pause after a message that the manager did not get.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The message for each status. The manager ignores a repeated READY. It also ignores WATCHDOG if the service has no
-/// watchdog.
-const MESSAGES: [&str; 5] = [
-    "READY=1\nWATCHDOG=1\nSTATUS=joining",
-    "READY=1\nWATCHDOG=1\nSTATUS=joined",
-    "READY=1\nWATCHDOG=1\nSTATUS=isolated",
-    "STOPPING=1\nWATCHDOG=1\nSTATUS=leaving",
-    "STOPPING=1\nWATCHDOG=1\nSTATUS=stopping",
-];
-const JOINING: usize = 0;
-const JOINED: usize = 1;
-const ISOLATED: usize = 2;
-const LEAVING: usize = 3;
-/// The node is still transferring its leadership or its vote. After that, it leaves or stops.
-const STOPPING: usize = 4;
-
 /// The service manager that started the agent, if one did.
 #[derive(Debug)]
 pub(crate) struct Manager {
@@ -44,8 +27,8 @@ pub(crate) struct Manager {
     address: Option<&'static str>,
     /// The pause between two messages: half of the watchdog's time limit, if there is a watchdog.
     pause: Duration,
-    /// The last message, as an index of [`MESSAGES`].
-    last: usize,
+    /// The last message.
+    last: &'static str,
     /// The log has a warning about a failed message, and no message has succeeded since.
     failed: bool,
     next_send: Instant,
@@ -59,7 +42,7 @@ impl Manager {
             Some(us) => Duration::from_micros(us / 2).clamp(LEAST_PAUSE, PAUSE),
         };
         let address = environment.variable("NOTIFY_SOCKET").filter(|address| !address.is_empty());
-        Self { address, pause, last: JOINING, failed: false, next_send: Instant::ZERO }
+        Self { address, pause, last: "", failed: false, next_send: Instant::ZERO }
     }
 
     pub(crate) fn poll_timeout(&self) -> Instant {
@@ -71,17 +54,18 @@ impl Manager {
     pub(crate) fn handle_timeout<const N: usize>(&mut self, now: Instant, node: &Node<N>) {
         let Some(address) = self.address else { return };
         let status = node.status();
+        // The manager ignores a repeated READY, and WATCHDOG if the service has no watchdog.
         let message = match (status.leaving, status.isolated, status.joined) {
-            (true, ..) => LEAVING,
-            _ if node.is_shutting_down() => STOPPING,
-            (_, true, _) => ISOLATED,
-            (.., true) => JOINED,
-            _ => JOINING,
+            (true, ..) => "STOPPING=1\nWATCHDOG=1\nSTATUS=leaving",
+            _ if node.is_shutting_down() => "STOPPING=1\nWATCHDOG=1\nSTATUS=stopping",
+            (_, true, _) => "READY=1\nWATCHDOG=1\nSTATUS=isolated",
+            (.., true) => "READY=1\nWATCHDOG=1\nSTATUS=joined",
+            _ => "READY=1\nWATCHDOG=1\nSTATUS=joining",
         };
         if self.next_send > now && self.last == message {
             return;
         }
-        let sent = send(address, MESSAGES[message].as_bytes());
+        let sent = send(address, message.as_bytes());
         // `EAGAIN` needs no warning: the manager only has to read earlier messages first.
         if let Err(error) = sent
             && error != Errno::EAGAIN
@@ -108,23 +92,9 @@ impl Manager {
 
 fn send(address: &str, bytes: &[u8]) -> Result<(), Errno> {
     let socket = Socket::new(AddressFamily::Unix, SockType::Datagram)?;
-    let family = libc::AF_UNIX as libc::sa_family_t;
-    let mut unix = libc::sockaddr_un { sun_family: family, sun_path: [0; _] };
-    if address.len() > unix.sun_path.len() {
-        return Err(Errno::ENAMETOOLONG);
-    }
-    for (place, byte) in unix.sun_path.iter_mut().zip(address.bytes()) {
-        *place = byte as libc::c_char;
-    }
-    if address.starts_with('@') {
-        unix.sun_path[0] = 0;
-    }
-    let len = size_of_val(&unix.sun_family) + address.len();
-    // The code above replaces functions of `nix`, which would add 300 bytes to the program.
-    // SAFETY: the pointers are to `bytes`, and to an address of which the first `len` bytes are set.
-    let sent = unsafe {
-        let (bytes, count, unix) = (bytes.as_ptr().cast(), bytes.len(), (&raw const unix).cast());
-        libc::sendto(socket.raw(), bytes, count, libc::MSG_NOSIGNAL, unix, len as libc::socklen_t)
+    let address = match address.strip_prefix('@') {
+        Some(name) => UnixAddr::new_abstract(name.as_bytes()),
+        None => UnixAddr::new(address),
     };
-    Errno::result(sent).map(drop)
+    sendto(socket.raw(), bytes, &address?, MsgFlags::MSG_NOSIGNAL).map(drop)
 }

@@ -1,20 +1,63 @@
-//! A running program. If it exceeds its limit of time or output, its whole process group gets SIGTERM, and a
-//! second later SIGKILL.
+//! A running program, in a process group of its own. If it exceeds its limit of time or output, the whole group gets
+//! SIGTERM, and a second later SIGKILL. If the process that has started it dies, the group gets SIGKILL at once.
 
 use core::fmt;
-use std::os::fd::OwnedFd;
+use std::ffi::CStr;
+use std::os::fd::{AsFd, OwnedFd};
 
 use midge::{Duration, Instant};
 use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
+use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, read};
+use nix::unistd::{Pid, Whence, dup2_stdin, dup2_stdout, getpid, lseek, pipe2, read, setpgid};
 
-use super::watcher::Watcher;
-use super::{Ended, NOT_EXECUTABLE, NOT_FOUND, Prepared, Program, prepare};
+use super::{COMMAND_BYTES, CommandLine, Ended, execute, exit_status, explain_exit};
+use crate::programs::lifeline::Lifeline;
+use crate::sys::os::{self, Strings};
 use crate::sys::poll::{Interest, Poll, Token};
+
+const LAST_SIGNAL: i32 = 64;
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Program<'a> {
+    pub(crate) command: CommandLine,
+    /// What the program reads from stdin.
+    pub(crate) input: &'a [u8],
+    /// Variables for this program alone, such as `MIDGE_EVENT_KIND=leader`. Each ends with a null byte.
+    pub(crate) variables: &'a [u8],
+    /// The environment of this process. The program gets it without the options of midge (`MIDGE_...`).
+    pub(crate) environment: Strings,
+}
+
+impl Program<'_> {
+    /// Runs in the forked child.
+    fn execute(&self, stdin: &OwnedFd, stdout: &OwnedFd, lifeline: &Lifeline) -> ! {
+        let pid = getpid();
+        let _ = setpgid(pid, pid);
+        lifeline.attach(os::group_of(pid), Signal::SIGKILL);
+        (1..=LAST_SIGNAL).for_each(os::reset_signal);
+        let _ = (dup2_stdin(stdin), dup2_stdout(stdout));
+        // SAFETY: this process uses none of these descriptors again, and never returns to their owners.
+        unsafe { os::close_files(3, &[]) };
+        os::restore_descriptor_limit();
+        let mut space = [0; COMMAND_BYTES];
+        let (words, variables) = (strings(self.command.words(&mut space)), strings(self.variables));
+        os::exit(exit_status(execute(&words, &variables, self.environment, &["MIDGE_"])))
+    }
+}
+
+fn strings(mut bytes: &[u8]) -> Vec<&CStr> {
+    let mut strings = Vec::new();
+    while let Ok(string) = CStr::from_bytes_until_nul(bytes) {
+        strings.push(string);
+        bytes = &bytes[string.count_bytes() + 1..];
+    }
+    strings
+}
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limits {
@@ -44,7 +87,7 @@ struct Running {
     pid: Pid,
     output: OwnedFd,
     limits: Limits,
-    watcher: Watcher,
+    _lifeline: Lifeline,
     written: usize,
     /// Why the program got SIGTERM; `None` if it did not.
     cause: Option<&'static str>,
@@ -73,12 +116,24 @@ impl Task {
         poll: &Poll,
         token: Token,
     ) -> Result<(), Errno> {
-        let Prepared { pid, output, start } = prepare(program)?;
-        let watcher = Watcher::start(pid, start)?;
+        // A pipe might be too small for the input.
+        let stdin = memfd_create(c"input", MFdFlags::MFD_CLOEXEC)?;
+        os::write_all(stdin.as_fd(), program.input)?;
+        lseek(&stdin, 0, Whence::SeekSet)?;
+        // Programs expect that a write to stdout blocks.
+        let (output, stdout) = pipe2(OFlag::O_CLOEXEC)?;
+        fcntl(&output, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
+        let _lifeline = Lifeline::new()?;
+        // SAFETY: a process that runs programs has one thread, and `execute` does not return.
+        let Some(pid) = (unsafe { os::fork() })? else {
+            program.execute(&stdin, &stdout, &_lifeline)
+        };
+        // The child does this, too, because either process may run first.
+        let _ = setpgid(pid, pid);
         // If this fails, the output is read when the program ends.
         let _ = poll.add(&output, token, Interest::Read);
         let due = now + limits.time;
-        self.0 = Some(Running { pid, output, limits, watcher, written: 0, cause: None, due });
+        self.0 = Some(Running { pid, output, limits, _lifeline, written: 0, cause: None, due });
         Ok(())
     }
 
@@ -159,8 +214,7 @@ impl Task {
     ) -> Option<Outcome> {
         self.0.as_ref().filter(|running| running.pid == pid)?;
         self.handle_output(now, space);
-        let Running { cause, written, watcher, .. } = self.0.take()?;
-        drop(watcher);
+        let Running { cause, written, .. } = self.0.take()?;
         let (what, number) = match (cause, ended.by_signal, ended.number) {
             (Some(what), ..) => {
                 signal(pid, Signal::SIGKILL);
@@ -176,15 +230,6 @@ impl Task {
     }
 }
 
-/// Why a program could not be executed, by its exit status.
-pub(crate) fn explain_exit(status: i32) -> Option<&'static str> {
-    match status {
-        NOT_FOUND => Some("there is no such program; check its path"),
-        NOT_EXECUTABLE => Some("it cannot be executed; check its mode and its architecture"),
-        _ => None,
-    }
-}
-
 /// Kills the program if it still runs when the agent ends.
 impl Drop for Task {
     fn drop(&mut self) {
@@ -196,5 +241,5 @@ impl Drop for Task {
 
 /// Sends a signal to the process group of a program. The program is not reaped yet, so no other group has its number.
 fn signal(group: Pid, signal: Signal) {
-    let _ = kill(Pid::from_raw(-group.as_raw()), signal);
+    let _ = kill(os::group_of(group), signal);
 }

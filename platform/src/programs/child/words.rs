@@ -3,13 +3,13 @@
 //! Whitespace separates words, except in quotes: `'...'` or `"..."`. Other characters are literal, even `\` and `$`.
 
 use core::fmt;
-use std::ffi::{CStr, c_char};
+use std::ffi::CStr;
 
 /// The longest command line in bytes, with its null byte.
 pub(crate) const COMMAND_BYTES: usize = 1_024;
 
 /// The greatest number of words in a command line.
-pub(super) const WORDS: usize = 32;
+const WORDS: usize = 32;
 
 /// A valid command line.
 #[derive(Clone, Copy, Debug)]
@@ -36,66 +36,49 @@ impl CommandLine {
     /// # Errors
     /// A [`CommandError`].
     pub(crate) fn parse(text: &'static str) -> Result<Self, CommandError> {
-        match split(text, &mut [0; COMMAND_BYTES], &mut [0; WORDS])? {
-            0 => Err(CommandError::Empty),
+        match split(text, &mut [0; COMMAND_BYTES])? {
+            [] => Err(CommandError::Empty),
             _ => Ok(Self(text)),
         }
     }
 
     /// Returns the first word. It is stored in `space`.
     pub(crate) fn program(self, space: &mut [u8; COMMAND_BYTES]) -> &CStr {
-        // This cannot fail: `parse` has already split the same text.
-        let _ = split(self.0, space, &mut [0; WORDS]);
-        CStr::from_bytes_until_nul(space).unwrap_or_default()
+        CStr::from_bytes_until_nul(self.words(space)).unwrap_or_default()
     }
 
-    /// Writes the words into `space`, each with a null byte at its end. Stores pointers to them in `words`.
-    pub(super) fn split(self, space: &mut [u8; COMMAND_BYTES], words: &mut [*const c_char]) {
-        let mut starts = [0; WORDS];
+    /// Writes the words into `space`, each with a null byte at its end.
+    pub(super) fn words(self, space: &mut [u8; COMMAND_BYTES]) -> &[u8] {
         // This cannot fail: `parse` has already split the same text.
-        let count = split(self.0, space, &mut starts).unwrap_or(0);
-        for (word, start) in words.iter_mut().zip(&starts[..count]) {
-            *word = space[*start..].as_ptr().cast();
-        }
+        split(self.0, space).unwrap_or_default()
     }
 }
 
-/// Writes the words into `space`, each with a null byte at its end. Stores in `starts` where each word begins, and
-/// returns the number of words.
-#[inline(never)]
-fn split(
-    text: &str,
-    space: &mut [u8; COMMAND_BYTES],
-    starts: &mut [usize; WORDS],
-) -> Result<usize, CommandError> {
-    let text = text.as_bytes();
-    // `quote` is the open quote; 0 = none.
-    let (mut len, mut count, mut quote, mut in_word) = (0, 0, 0, false);
+fn split<'s>(text: &str, space: &'s mut [u8; COMMAND_BYTES]) -> Result<&'s [u8], CommandError> {
     if text.len() >= COMMAND_BYTES {
         return Err(CommandError::Long);
     }
-    for at in 0..=text.len() {
-        let byte = *text.get(at).unwrap_or(&b' ');
-        if quote == 0 && byte.is_ascii_whitespace() && !in_word {
-            continue;
+    let (mut len, mut count, mut open_quote, mut in_word) = (0, 0, None, false);
+    for byte in text.bytes().chain([b' ']) {
+        let is_blank = open_quote.is_none() && byte.is_ascii_whitespace();
+        match open_quote {
+            None if is_blank && !in_word => {}
+            None if matches!(byte, b'"' | b'\'') => open_quote = Some(byte),
+            Some(quote) if quote == byte => open_quote = None,
+            _ => {
+                // A null byte replaces the blank after each word, so all words fit into `space`.
+                space[len] = if is_blank { 0 } else { byte };
+                len += 1;
+                count += usize::from(is_blank);
+            }
         }
-        if !in_word {
-            *starts.get_mut(count).ok_or(CommandError::Long)? = len;
-            count += 1;
-            in_word = true;
-        }
-        if byte == quote {
-            quote = 0;
-        } else if quote == 0 && (byte == b'"' || byte == b'\'') {
-            quote = byte;
-        } else {
-            in_word = quote != 0 || !byte.is_ascii_whitespace();
-            // A null byte replaces the separator after each word, so all words fit into `space`.
-            space[len] = if in_word { byte } else { 0 };
-            len += 1;
-        }
+        in_word = !is_blank;
     }
-    if quote == 0 { Ok(count) } else { Err(CommandError::Quote) }
+    match open_quote {
+        Some(_) => Err(CommandError::Quote),
+        None if count > WORDS => Err(CommandError::Long),
+        None => Ok(&space[..len]),
+    }
 }
 
 #[cfg(test)]
@@ -103,13 +86,9 @@ mod tests {
     use super::*;
 
     fn words(text: &str) -> Result<Vec<String>, CommandError> {
-        let (mut space, mut starts) = ([b'x'; COMMAND_BYTES], [0; WORDS]);
-        let count = split(text, &mut space, &mut starts)?;
-        let word = |start: &usize| {
-            let bytes = space[*start..].split(|byte| *byte == 0).next().unwrap();
-            String::from_utf8(bytes.into()).unwrap()
-        };
-        Ok(starts[..count].iter().map(word).collect())
+        let mut space = [b'x'; COMMAND_BYTES];
+        let words = str::from_utf8(split(text, &mut space)?).unwrap();
+        Ok(words.split_terminator('\0').map(String::from).collect())
     }
 
     #[test]

@@ -1,18 +1,20 @@
 //! The command that `midge lead` or `midge lock` runs.
 
-use core::{fmt, ptr};
-use std::ffi::{CStr, c_char};
+use core::fmt;
+use std::ffi::CStr;
 use std::os::fd::OwnedFd;
 
 use nix::errno::Errno;
-use nix::libc;
 use nix::unistd::{Pid, read};
 
+use super::priority::Former;
 use crate::programs::child;
-use crate::services::keys::KEY_VARIABLE;
 use crate::sys::logger::complain;
 use crate::sys::os::{self, Reason, Strings};
 use crate::sys::text::Excerpt;
+
+/// The command gets neither the key of the cluster, nor the variables that an outer midge has set.
+const HIDDEN: [&str; 3] = ["MIDGE_KEY=", "MIDGE_TOKEN=", "MIDGE_API="];
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Command<'a> {
@@ -20,7 +22,7 @@ pub(crate) struct Command<'a> {
     pub(crate) words: Strings,
     /// The environment of this process.
     pub(crate) environment: Strings,
-    /// Variables to add or to replace, `NAME=VALUE` each.
+    /// `MIDGE_TOKEN` and `MIDGE_API`, as `NAME=VALUE`.
     pub(crate) variables: &'a [&'a CStr],
 }
 
@@ -81,48 +83,15 @@ impl Command<'_> {
     ///
     /// # Errors
     /// There is not enough memory, or there are too many processes.
-    pub(super) fn start(&self, wait_to_go: &OwnedFd) -> Result<Pid, Errno> {
-        let environment = self.environment();
-        let mut words = [&[ptr::null()], self.words.pointers()].concat();
-        // SAFETY: this process has one thread. The child ends with `execve` or `_exit`, and drops nothing before that.
-        let pid = unsafe { os::fork(libc::SIGCHLD)? };
-        if pid != 0 {
-            return Ok(Pid::from_raw(pid));
+    pub(super) fn start(&self, wait_to_go: &OwnedFd, priority: Former) -> Result<Pid, Errno> {
+        // SAFETY: this process has one thread, and the child never returns.
+        if let Some(pid) = unsafe { os::fork() }? {
+            return Ok(pid);
         }
-        // The parent writes the byte. If the parent ends before that, `read` does not return, because this child also
-        // has the writing end of the pipe. But the kernel then kills this child (see `os::fork`).
+        // If the parent ends before it has written the byte, the kernel kills this child (see `os::fork`).
         let _ = read(wait_to_go, &mut [0]);
-        let path = self.environment.variable("PATH");
-        // SAFETY: both arrays end with a null pointer, and their strings with a null byte. The first place in `words`
-        // is free for the shell that `execute` may need.
-        self.exit_because(unsafe { child::execute(&mut words, &environment, path) })
-    }
-
-    /// The environment of the command, with a null pointer at the end. It never has the key of the cluster.
-    fn environment(&self) -> Vec<*const c_char> {
-        // The length of the name with its `=`.
-        let name_len = |variable: &'_ CStr| {
-            let bytes = variable.to_bytes();
-            bytes.iter().position(|byte| *byte == b'=').map_or(0, |at| at + 1)
-        };
-        let is_replaced = |entry: &CStr| {
-            let has_name_of = |variable: &&CStr| {
-                entry.to_bytes().starts_with(&variable.to_bytes()[..name_len(variable)])
-            };
-            self.variables.iter().any(has_name_of)
-        };
-        let is_key = |entry: &CStr| {
-            let value = entry.to_bytes().strip_prefix(KEY_VARIABLE.as_bytes());
-            value.is_some_and(|value| value.starts_with(b"="))
-        };
-        let mut pointers: Vec<_> =
-            self.variables.iter().map(|variable| variable.as_ptr()).collect();
-        for entry in self.environment {
-            if !is_replaced(entry) && !is_key(entry) {
-                pointers.push(entry.as_ptr());
-            }
-        }
-        pointers.push(ptr::null());
-        pointers
+        priority.restore();
+        let words: Vec<_> = self.words.collect();
+        self.exit_because(child::execute(&words, self.variables, self.environment, &HIDDEN))
     }
 }

@@ -7,20 +7,22 @@ use std::sync::atomic::Ordering;
 
 use midge::{Duration, Instant};
 use nix::errno::Errno;
+use nix::fcntl::OFlag;
 use nix::libc;
-use nix::sys::signal::SigSet;
+use nix::sys::prctl::{set_child_subreaper, set_name, set_pdeathsig};
+use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
-use nix::unistd::{Pid, getsid, read, setsid, write};
+use nix::unistd::{Pid, getppid, getsid, pipe2, read, setsid, write};
 
-use super::lifeline::Lifeline;
-use super::priority::Priority;
+use super::priority::Former;
 use super::shared::Shared;
 use super::signals::{ENDING_SIGNALS, FOR_GROUP};
 use super::tree::{self, Children};
 use super::{ALARM_MARGIN, Answer, Certificate, Command, Lease, Loss, Outcome, wait};
-use crate::clock::monotonic::{Alarm, Waker};
-use crate::programs::child::{next_ended, pipe, reap};
+use crate::programs::child::{has_no_children, next_ended, reap};
+use crate::programs::lifeline::Lifeline;
 use crate::sys::logger::complain;
+use crate::sys::monotonic::Alarm;
 use crate::sys::os::{self, Reason};
 
 /// After the command has ended, the processes that it has left behind have this long for their last output. Then they
@@ -28,7 +30,7 @@ use crate::sys::os::{self, Reason};
 const LEFTOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The exit status when midge itself has failed, as with timeout(1).
-pub(crate) const FAILED: u8 = 125;
+const FAILED: u8 = 125;
 
 struct Guard<'a> {
     lease: &'a mut dyn Lease,
@@ -50,43 +52,22 @@ struct Guard<'a> {
     loss: Loss,
 }
 
-/// Let a stopped guard continue.
-struct Wakers {
-    first: Waker,
-    /// The guard may be stopped again before it has set the first one anew.
-    second: Waker,
-}
-
-impl Wakers {
-    fn new() -> Result<Self, Errno> {
-        Ok(Self { first: Waker::new()?, second: Waker::new()? })
-    }
-
-    /// The guard has work to do at this `deadline`.
-    fn set(&mut self, deadline: Instant, certificate: &Certificate) -> Result<(), Errno> {
-        self.second.set(certificate.takeover_at())?;
-        self.first.set(deadline)
-    }
-}
-
-/// Runs the guard in this process, which is a copy of the wrapper. The command gets `priority`, or else that of the
-/// guard.
+/// Runs the guard in this process, which is a copy of the wrapper. Both have the `lifelines`.
 pub(super) fn run(
-    (command, priority): (&Command<'_>, Option<Priority>),
+    command: (&Command<'_>, Former),
     lease: &mut dyn Lease,
     held: (u64, Certificate),
     signal_pipe: OwnedFd,
-    lifeline: &Lifeline,
+    lifelines: &[Lifeline; 3],
     shared: &Shared,
 ) -> ! {
-    let ended = start_and_guard((command, priority), lease, held, signal_pipe, lifeline, shared);
-    let status = match ended {
+    let status = match start_and_guard(command, lease, held, signal_pipe, lifelines, shared) {
         Ok(()) => {
-            lifeline.release();
+            lifelines.iter().for_each(Lifeline::release);
             0
         }
         Err(error) => {
-            complain(format_args!("cannot run {command}: {}", Reason(error)));
+            complain(format_args!("cannot run {}: {}", command.0, Reason(error)));
             FAILED
         }
     };
@@ -95,42 +76,42 @@ pub(super) fn run(
 }
 
 fn start_and_guard(
-    (command, priority): (&Command<'_>, Option<Priority>),
+    (command, priority): (&Command<'_>, Former),
     lease: &mut dyn Lease,
     held: (u64, Certificate),
     signal_pipe: OwnedFd,
-    lifeline: &Lifeline,
+    lifelines: &[Lifeline; 3],
     shared: &Shared,
 ) -> Result<(), Errno> {
-    // Signals must not end the guard while it has children.
+    // Neither signals nor the end of the wrapper must end the guard while it has children. Until then, the parent is
+    // certainly the wrapper.
+    let wrapper = getppid();
     SigSet::all().thread_block()?;
-    // Undoes a setting of `os::fork`, with which the kernel would kill the guard when the wrapper ends. The guard has
-    // to survive the wrapper, and end the command.
-    // SAFETY: all arguments of this system call are numbers.
-    unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_PDEATHSIG, 0, 0, 0, 0) };
+    set_pdeathsig(None)?;
+    set_child_subreaper(true)?;
     take_own_name();
-    tree::become_subreaper();
-    let mut sigchld = SigSet::empty();
-    sigchld.add(nix::sys::signal::SIGCHLD);
     let flags = SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC;
-    let sigchld = SignalFd::with_flags(&sigchld, flags)?;
+    let sigchld = SignalFd::with_flags(&Signal::SIGCHLD.into(), flags)?;
     let (alarm, children) = (Alarm::new()?, Children::open()?);
-    let mut wakers = Wakers::new().inspect_err(|_| {
-        complain(format_args!(
-            "cannot create a timer; the limit of pending signals may be too low: ulimit -i"
-        ));
-    })?;
+    // If the guard is killed, the wrapper has to end the command, even if it is stopped.
+    let waker = Lifeline::new()?;
+    waker.attach(wrapper, Signal::SIGCONT);
     // The command stays in the wrapper's process group, because only this group gets the input and the signals of the
     // terminal. The guard moves to a session and a group of its own, for two reasons:
     // - A SIGSTOP to the wrapper's group must not stop the guard, too.
     // - If the guard stayed in the wrapper's session, the kernel could send SIGHUP to the wrapper's group when the
     //   command ends: see "orphaned process group" in setpgid(2).
-    let (wait_to_go, go) = pipe()?;
-    let pid = command.start(&wait_to_go)?;
+    let (wait_to_go, go) = pipe2(OFlag::O_CLOEXEC)?;
+    let pid = command.start(&wait_to_go, priority)?;
     shared.command.store(pid.as_raw(), Ordering::Relaxed);
-    priority.map_or(Ok(()), |priority| priority.set(pid))?;
     setsid()?;
-    lifeline.attach(pid)?;
+    // Any other group may contain the script that has started midge. `PR_SET_PDEATHSIG` is not enough for the command:
+    // Linux clears it when a process changes its user or group.
+    for (lifeline, receiver) in
+        lifelines.iter().zip([os::group_of(wrapper), os::group_of(pid), pid])
+    {
+        lifeline.attach(receiver, Signal::SIGKILL);
+    }
     let (token, certificate) = held;
     // The child waits for the byte that `write` sends below, and then executes the command. If this process was paused
     // after the agent's answer, the lease may be over. Then the child must not get the byte.
@@ -138,7 +119,6 @@ fn start_and_guard(
         shared.set_outcome(Outcome::Lost(Loss::NotRenewed));
         return Ok(());
     }
-    wakers.set(certificate.sigterm_at(), &certificate)?;
     shared.has_started.store(true, Ordering::Relaxed);
     write(&go, &[0])?;
     // This leaves descriptors for the requests to the agent, however low the limit is.
@@ -155,7 +135,7 @@ fn start_and_guard(
         has_got_sigterm: false,
         loss: Loss::NotRenewed,
     };
-    guard.run(&sigchld, &alarm, &mut wakers);
+    guard.run(&sigchld, &alarm);
     shared.note_end();
     Ok(())
 }
@@ -167,8 +147,7 @@ fn take_own_name() {
         /// The first argument of this process: see program_invocation_name(3).
         static program_invocation_name: *mut c_char;
     }
-    // SAFETY: the name is a C string, which the kernel only reads.
-    unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_NAME, c"lease-guard".as_ptr(), 0, 0, 0) };
+    let _ = set_name(c"lease-guard");
     // SAFETY: the first argument is a writable C string, and midge keeps no reference to it. strncpy(3) fills exactly
     // its length, so the null byte behind it stays.
     unsafe {
@@ -179,14 +158,14 @@ fn take_own_name() {
 
 impl Guard<'_> {
     /// Returns when all processes of the command have ended.
-    fn run(&mut self, sigchld: &SignalFd, alarm: &Alarm, wakers: &mut Wakers) {
+    fn run(&mut self, sigchld: &SignalFd, alarm: &Alarm) {
         let (mut is_ending, mut round, mut next_check) = (false, 0, Instant::ZERO);
         let mut time_to_kill = Duration::ZERO;
         loop {
             while let Ok(Some(_)) = sigchld.read_signal() {}
             let now = os::now();
             self.reap(now, is_ending);
-            if tree::has_no_children() {
+            if has_no_children() {
                 return;
             }
             self.forward_signals(now);
@@ -230,8 +209,6 @@ impl Guard<'_> {
                     (next, next)
                 }
             };
-            // This cannot fail, because no certificate ends in the far future.
-            let _ = wakers.set(deadline.min(sigkill_at), &self.certificate);
             let signal_pipe = self.signal_pipe.as_ref().map(AsFd::as_fd);
             // While the command ends, only `find_successor` reads the answers of the agent.
             let is_read = !is_ending || next_check != Instant::FAR_FUTURE;
@@ -303,10 +280,10 @@ impl Guard<'_> {
                     // While there is no outcome, the command is not reaped, so no other process can have its PID.
                     if self.shared.outcome().is_none() {
                         let receiver = self.receiver(byte & FOR_GROUP != 0);
-                        tree::signal(receiver, signal);
+                        os::send_signal(receiver, signal);
                         // A stopped command reacts only after SIGCONT. It must not wake up when its time is over.
                         if ENDING_SIGNALS.contains(&signal) && now < self.certificate.sigterm_at() {
-                            tree::signal(receiver, libc::SIGCONT);
+                            os::send_signal(receiver, libc::SIGCONT);
                         }
                     }
                 }
@@ -320,7 +297,7 @@ impl Guard<'_> {
     /// a group of its own, as timeout(1) does, passes signals on by itself.
     fn receiver(&self, is_for_group: bool) -> Pid {
         let reaches_group = is_for_group && getsid(Some(self.command)) == Ok(self.command);
-        if reaches_group { Pid::from_raw(-self.command.as_raw()) } else { self.command }
+        if reaches_group { os::group_of(self.command) } else { self.command }
     }
 }
 
@@ -329,7 +306,7 @@ mod tests {
     use std::os::fd::BorrowedFd;
 
     use super::*;
-    use crate::clock::monotonic::now_and_slept;
+    use crate::sys::monotonic::now_and_slept;
 
     struct Fixed(Answer);
 

@@ -5,7 +5,7 @@ use std::os::fd::BorrowedFd;
 use midge::{Duration, Instant};
 
 use super::{ALARM_MARGIN, Silence};
-use crate::clock::monotonic::now_and_slept;
+use crate::sys::monotonic::now_and_slept;
 
 /// An instant, and for how many nanoseconds the machine had slept by then. [`now_and_slept`] returns both.
 pub(crate) type Moment = (Instant, i64);
@@ -146,7 +146,8 @@ pub(crate) trait Lease {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::programs::job::HOUR;
+
+    const HOUR: Duration = Duration::from_secs(3_600);
 
     /// The clock may have missed a part of the sleep. So the lease may be over, although the clock says that an hour is
     /// left.

@@ -14,20 +14,15 @@
 //!   wrapper kills the guard and all processes of the command.
 //! - If the command starts a daemon, the daemon becomes a child of the guard or the wrapper, because both are
 //!   subreapers (prctl(2)). So they can end the daemon, too.
-//! - If both are stopped, timers let the guard continue before a signal is due. If the guard is killed, the
-//!   [`lifeline`] lets a stopped wrapper continue.
-//! - If both are killed, the [`lifeline`] kills the command, and the process groups that the wrapper and the command
-//!   lead.
-//! - Both keep their memory in RAM. So they can end the command even if the disk with the midge program does not
-//!   answer.
-//! - Both raise their priority if they are allowed to. So a busy command does not keep them from the processor.
+//! - If the guard is killed, a lifeline lets a stopped wrapper continue.
+//! - If both are killed, lifelines kill the command, and the process groups that the wrapper and the command lead.
+//! - Both keep their memory in RAM, and raise their priority if they may. So neither a stalled disk nor a busy command
+//!   holds them up.
 
 mod command;
 mod guard;
 mod input;
 mod lease;
-mod lifeline;
-mod memory;
 mod priority;
 mod shared;
 mod signals;
@@ -42,8 +37,8 @@ use std::os::fd::{AsFd, BorrowedFd};
 use midge::{Duration, Instant};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use crate::clock::monotonic::Alarm;
 use crate::programs::child::Ended;
+use crate::sys::monotonic::Alarm;
 use crate::sys::os;
 
 pub(crate) use command::Command;
@@ -51,7 +46,7 @@ pub(crate) use input::InputPosition;
 pub(crate) use lease::{Answer, Certificate, Lease, Moment};
 pub(crate) use signals::Signals;
 pub(crate) use silence::Silence;
-pub(crate) use throttling::{default_start_delay, throttled_periods};
+pub(crate) use throttling::default_start_delay;
 pub(crate) use wrapper::{Wish, Wrapper};
 
 /// How a run of the command ended.
@@ -109,8 +104,7 @@ pub(crate) fn wait(
     sources: [Option<BorrowedFd<'_>>; 3],
 ) {
     let now = os::now();
-    // This cannot fail: timerfd_settime(2) only refuses an instant that is too far away.
-    let _ = alarm.set(deadline.min(now + HOUR));
+    alarm.set(deadline);
     let watched = sources.map(|source| source.unwrap_or_else(|| alarm.as_fd()));
     let [first, second, third] = watched.map(|fd| PollFd::new(fd, PollFlags::POLLIN));
     let mut fds = [first, second, third, PollFd::new(alarm.as_fd(), PollFlags::POLLIN)];
@@ -118,9 +112,6 @@ pub(crate) fn wait(
     // An error does not matter, because the caller checks everything after each wait.
     let _ = poll(&mut fds, PollTimeout::from(u16::try_from(left_ms).unwrap_or(u16::MAX)));
 }
-
-/// The longest time for which [`wait`] sets the alarm; callers then wait again.
-const HOUR: Duration = Duration::from_secs(3_600);
 
 /// If work is due within this time, callers begin it at once, and do not set the alarm again.
 pub(crate) const ALARM_MARGIN: Duration = Duration::from_millis(1);

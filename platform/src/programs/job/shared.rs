@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU32, AtomicU64, Ordering};
 
 use nix::errno::Errno;
-use nix::libc;
+use nix::sys::mman::MapFlags;
 
 use super::{Certificate, Loss, Outcome};
 use crate::sys::os;
@@ -37,15 +37,8 @@ impl Shared {
 
     /// Allocates shared memory, which is never freed.
     pub(super) fn new() -> Result<&'static Self, Errno> {
-        let protection = libc::PROT_READ | libc::PROT_WRITE;
-        let flags = libc::MAP_SHARED | libc::MAP_ANONYMOUS;
-        let bytes = size_of::<Self>();
-        // SAFETY: the kernel chooses the address of the new mapping, so no memory in use is touched. The mapping is
-        // aligned to a page and stays until the process ends. It is all zero, which is a valid `Shared`.
-        unsafe {
-            let place = libc::mmap(core::ptr::null_mut(), bytes, protection, flags, -1, 0);
-            if place == libc::MAP_FAILED { Err(Errno::last()) } else { Ok(&*place.cast()) }
-        }
+        // SAFETY: a value of zeros is valid.
+        Ok(unsafe { os::map_zeroed(MapFlags::MAP_SHARED)?.assume_init_ref() })
     }
 
     pub(super) fn clear(&self) {

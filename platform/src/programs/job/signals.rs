@@ -1,5 +1,6 @@
 //! Reads the signals that the wrapper gets.
 
+use core::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd};
 
 use nix::errno::Errno;
@@ -62,7 +63,13 @@ impl Received {
     /// Whether this signal tells this process to end. The answer is no if the process ignores the signal, for example
     /// SIGHUP under nohup(1).
     pub(crate) fn ends_programs(self) -> bool {
-        ENDING_SIGNALS.contains(&self.signal) && os::signal_action(self.signal)[0] != libc::SIG_IGN
+        let mut action = MaybeUninit::<libc::sigaction>::zeroed();
+        // SAFETY: the call changes nothing, and writes one action. An action of zeros is valid, too.
+        let action = unsafe {
+            libc::sigaction(self.signal, core::ptr::null(), action.as_mut_ptr());
+            action.assume_init()
+        };
+        ENDING_SIGNALS.contains(&self.signal) && action.sa_sigaction != libc::SIG_IGN
     }
 }
 

@@ -9,29 +9,24 @@
 //! A killed process that waits for a disk ends only when the disk answers. Until then, its children do not become
 //! children of the subreaper. So the subreaper also sends SIGKILL to the children of its children.
 
-use core::fmt::Write as _;
-use std::ffi::CStr;
+use core::fmt::{self, Write as _};
 use std::os::fd::{AsRawFd, OwnedFd};
 
 use midge::Duration;
 use nix::errno::Errno;
-use nix::fcntl::{OFlag, open};
 use nix::libc;
-use nix::sys::stat::Mode;
-use nix::unistd::{Pid, Whence, lseek, read};
+use nix::unistd::{Pid, Whence, gettid, lseek, read};
 
 use super::wait;
-use crate::clock::monotonic::Alarm;
 use crate::programs::child::{next_ended, reap};
+use crate::sys::files::open_file;
 use crate::sys::logger::complain;
-use crate::sys::os;
+use crate::sys::monotonic::Alarm;
+use crate::sys::os::{self, send_signal};
 use crate::sys::text::parse_number;
 
-/// The children of the calling thread (proc(5); Linux 3.17, with `CONFIG_PROC_CHILDREN`).
-const OWN_CHILDREN: &CStr = c"/proc/thread-self/children";
-
-/// SIGTERM reaches this many processes at most, so that the search ends even if they fork faster. SIGKILL reaches all.
-const TERMINATED_MAX: usize = 65_536;
+/// A search ends after this many processes, even if they fork faster. SIGKILL comes in rounds, so it reaches all.
+const SEARCHED_MAX: usize = 65_536;
 
 /// Finding and killing an idle process takes about this long, and as long again for each of its threads.
 const KILL_TIME: Duration = Duration::from_micros(50);
@@ -47,21 +42,10 @@ pub(super) fn kill_interval(round: u32) -> Duration {
     KILL_INTERVAL.scale(64 + round.min(6_400), 64)
 }
 
-pub(super) fn become_subreaper() {
-    // SAFETY: all arguments of this system call are numbers (Linux 3.4).
-    unsafe { libc::syscall(libc::SYS_prctl, libc::PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) };
-}
-
-/// Sends a signal to a process that has not been reaped. A negative `pid` means the group of such a process.
-pub(super) fn signal(pid: Pid, signal: i32) {
-    // SAFETY: all arguments of this system call are numbers.
-    unsafe { libc::syscall(libc::SYS_kill, pid.as_raw(), signal) };
-}
-
 /// The children that this process has got since [`open`](Self::open).
 #[derive(Debug)]
 pub(super) struct Children {
-    /// The file [`OWN_CHILDREN`].
+    /// The file in `/proc` that lists them. It needs `CONFIG_PROC_CHILDREN`.
     list: OwnedFd,
     /// The children that this process already had at [`open`](Self::open). They get no signals.
     inherited: Vec<Pid>,
@@ -74,10 +58,9 @@ impl Children {
     /// No descriptor is left. Or `/proc` is missing, does not list children, or belongs to another PID namespace. In
     /// another namespace, processes have other PIDs, so signals could reach the wrong processes.
     pub(super) fn open() -> Result<Self, Errno> {
-        if !lists_this_namespace() {
-            return Err(Errno::ENOENT);
-        }
-        let mut children = Self { list: open_file(OWN_CHILDREN)?, inherited: Vec::new() };
+        // In the `/proc` of another namespace, this thread has another number.
+        let list = open_in_proc(format_args!("self/task/{}/children", gettid()))?;
+        let mut children = Self { list, inherited: Vec::new() };
         let mut inherited = Vec::new();
         children.for_each(&mut |pid| inherited.push(pid))?;
         children.inherited = inherited;
@@ -95,24 +78,49 @@ impl Children {
 
     /// Sends SIGTERM to the children and the processes below them. Returns how long it may take to kill them all.
     pub(super) fn terminate(&self) -> Duration {
-        let mut children = Vec::new();
-        // SIGKILL follows in any case.
-        let _ = self.for_each(&mut |pid| try_push(&mut children, pid));
-        KILL_TIME.times(terminate_trees(children))
+        KILL_TIME.times(self.signal_all(libc::SIGTERM))
     }
 
     /// Sends SIGKILL to the children and the processes below them. Returns `false` if there are certainly no children.
-    /// It reaches the children even if no memory is left.
     pub(super) fn kill(&self) -> bool {
-        let mut has_children = false;
-        let listed = self.for_each(&mut |pid| {
-            has_children = true;
-            signal(pid, libc::SIGKILL);
-        });
-        // The slow search below the children begins only when all of them have their signal. The list may have grown
-        // meanwhile. After an error, the next round tries again.
-        let _ = self.for_each(&mut kill_tree);
-        has_children || listed.is_err()
+        self.signal_all(libc::SIGKILL) > 0
+    }
+
+    /// Returns the number of processes plus that of their threads.
+    ///
+    /// A parent gets the signal before its children: otherwise a shell could see its child end, and start the next
+    /// command. SIGKILL is sent as soon as a process is found. SIGTERM is sent only once, and an ended process has no
+    /// children to list. So it is sent after that search.
+    fn signal_all(&self, signal: i32) -> u32 {
+        let (mut pending, mut count) = (Vec::new(), 0);
+        let mut found = |pending: &mut Vec<Pid>, pid| {
+            count += 1;
+            if signal == libc::SIGKILL {
+                send_signal(pid, signal);
+            }
+            // Without memory, the processes below this one get SIGKILL when it has ended.
+            if pending.try_reserve(1).is_ok() {
+                pending.push(pid);
+            }
+        };
+        let has_failed = self.for_each(&mut |pid| found(&mut pending, pid)).is_err();
+        let mut threads = 0;
+        for _ in 0..SEARCHED_MAX {
+            let Some(pid) = pending.pop() else { break };
+            // Each thread has its own children.
+            for_each_thread(pid, &mut |thread| {
+                threads += 1;
+                if let Ok(list) = open_in_proc(format_args!("{pid}/task/{thread}/children")) {
+                    let _ = for_each_number(&list, &mut |child| found(&mut pending, child));
+                }
+            });
+            if signal == libc::SIGTERM {
+                send_signal(pid, signal);
+                // A stopped process reacts only after SIGCONT.
+                send_signal(pid, libc::SIGCONT);
+            }
+        }
+        count + threads + u32::from(has_failed)
     }
 
     /// Returns when all children have ended. Warns if that takes long.
@@ -148,78 +156,9 @@ impl Children {
     }
 }
 
-/// Whether `/proc` belongs to the PID namespace of this process.
-fn lists_this_namespace() -> bool {
-    let mut space = [0_u8; 16];
-    let (link, place) = (c"/proc/self".as_ptr(), space.as_mut_ptr());
-    // SAFETY: the path is a string, and the kernel writes `space.len()` bytes at most.
-    let len =
-        unsafe { libc::syscall(libc::SYS_readlinkat, libc::AT_FDCWD, link, place, space.len()) };
-    let number = space.get(..len as usize).and_then(parse_number);
-    number == Some(Pid::this().as_raw() as u64)
-}
-
-/// Whether this process has reaped all its children.
-pub(super) fn has_no_children() -> bool {
-    let flags = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT;
-    let info = core::ptr::null_mut::<libc::siginfo_t>();
-    // SAFETY: the null pointer means that no result is written.
-    let result = unsafe { libc::syscall(libc::SYS_waitid, libc::P_ALL, 0, info, flags, 0) };
-    result < 0 && Errno::last() == Errno::ECHILD
-}
-
-/// Sends SIGTERM to each process, then to its children. In the other order, a shell could see its child end, and start
-/// the next command. The children are listed first, because an ended process has none. Returns the number of processes
-/// plus that of their threads.
-fn terminate_trees(mut pending: Vec<Pid>) -> u32 {
-    let mut count = 0;
-    for _ in 0..TERMINATED_MAX {
-        let Some(pid) = pending.pop() else { break };
-        count += 1 + list_children(pid, &mut pending);
-        signal(pid, libc::SIGTERM);
-        // A stopped process reacts only after SIGCONT.
-        signal(pid, libc::SIGCONT);
-    }
-    count
-}
-
-/// Sends SIGKILL to a process, then to its children. In this order, the process cannot reap a child first, so the PID
-/// of the child cannot belong to another process when the signal is sent. All children get their signal before the
-/// search for theirs, because that takes much longer.
-fn kill_tree(root: Pid) {
-    signal(root, libc::SIGKILL);
-    let (mut next, mut killed) = (Some(root), Vec::new());
-    while let Some(pid) = next {
-        let known = killed.len();
-        list_children(pid, &mut killed);
-        killed[known..].iter().for_each(|child| signal(*child, libc::SIGKILL));
-        next = killed.pop();
-    }
-}
-
-/// Adds the children of a process to `list`. Returns the number of its threads, each of which has its own children in
-/// `/proc`.
-fn list_children(pid: Pid, list: &mut Vec<Pid>) -> u32 {
-    let mut threads = 0;
-    for_each_thread(pid, &mut |thread| {
-        threads += 1;
-        if let Ok(file) = open_process_file(pid, Some(thread)) {
-            let _ = for_each_number(&file, &mut |child| try_push(list, child));
-        }
-    });
-    threads
-}
-
-/// Adds a process unless no memory is left. A process that is left out gets SIGKILL when its parent has ended.
-fn try_push(list: &mut Vec<Pid>, pid: Pid) {
-    if list.try_reserve(1).is_ok() {
-        list.push(pid);
-    }
-}
-
-#[inline(never)]
+/// `readdir` would link the allocator of the C library.
 fn for_each_thread(pid: Pid, take: &mut dyn FnMut(Pid)) {
-    let Ok(directory) = open_process_file(pid, None) else { return };
+    let Ok(directory) = open_in_proc(format_args!("{pid}/task")) else { return };
     let mut space = [0_u8; 2_048];
     loop {
         let (fd, place) = (directory.as_raw_fd(), space.as_mut_ptr());
@@ -239,21 +178,13 @@ fn for_each_thread(pid: Pid, take: &mut dyn FnMut(Pid)) {
     }
 }
 
-fn open_process_file(pid: Pid, thread: Option<Pid>) -> Result<OwnedFd, Errno> {
+fn open_in_proc(name: fmt::Arguments<'_>) -> Result<OwnedFd, Errno> {
     let mut path = heapless::String::<64>::new();
     // Two numbers of ten digits fit.
-    let _ = match thread {
-        None => write!(path, "/proc/{pid}/task\0"),
-        Some(thread) => write!(path, "/proc/{pid}/task/{thread}/children\0"),
-    };
-    open_file(CStr::from_bytes_until_nul(path.as_bytes()).unwrap_or_default())
+    let _ = write!(path, "/proc/{name}");
+    open_file(&path)
 }
 
-fn open_file(path: &CStr) -> Result<OwnedFd, Errno> {
-    open(path, OFlag::O_RDONLY | OFlag::O_CLOEXEC, Mode::empty())
-}
-
-#[inline(never)]
 fn for_each_number(file: &OwnedFd, take: &mut dyn FnMut(Pid)) -> Result<(), Errno> {
     let (mut space, mut number) = ([0; 512], 0);
     loop {
@@ -314,11 +245,12 @@ mod tests {
     /// Each shell is the child of the one before.
     #[test]
     fn all_generations_of_a_deep_job_are_counted_and_get_sigterm() {
+        let listed = Children::open().unwrap();
         let (mut reader, writer) = pipe().unwrap();
         let script = "f() { if [ $1 -gt 1 ]; then f $(($1 - 1)) & wait; else echo; exec sleep 30; fi; }; f 100";
         let mut shell = Command::new("sh").args(["-c", script]).stdout(writer).spawn().unwrap();
         reader.read_exact(&mut [0]).unwrap();
-        assert_eq!(terminate_trees(vec![Pid::from_raw(shell.id() as i32)]), 2 * 100);
+        assert_eq!(listed.terminate(), KILL_TIME.times(2 * 100));
         assert_eq!(reader.read(&mut [0]).unwrap(), 0);
         // Another test may have reaped the shell.
         let _ = shell.wait();
@@ -328,6 +260,7 @@ mod tests {
     /// killed.
     #[test]
     fn children_of_a_process_that_cannot_end_get_sigkill() {
+        let listed = Children::open().unwrap();
         let (mut ready_reader, ready_writer) = pipe().unwrap();
         let (mut child_reader, child_writer) = pipe().unwrap();
         let script = "sleep 30 2>/dev/null & exec >/dev/null; echo >&2; wait";
@@ -351,7 +284,7 @@ mod tests {
         assert_eq!(traced, 0, "{}", std::io::Error::last_os_error());
 
         let started = Instant::now();
-        kill_tree(pid);
+        assert!(listed.kill());
         // Only the child of the killed process has this pipe open.
         assert_eq!(child_reader.read(&mut [0]).unwrap(), 0);
         assert!(started.elapsed().as_secs() < 20, "the child has slept to its end");

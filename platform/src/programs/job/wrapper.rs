@@ -1,23 +1,25 @@
 //! The wrapper starts the guard, forwards signals to it, and ends the command if the guard fails to.
 
-use std::ops::Range;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::{AsFd, OwnedFd};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use midge::{Duration, Instant};
 use nix::errno::Errno;
+use nix::fcntl::OFlag;
 use nix::libc;
-use nix::unistd::{Pid, getpgid, write};
+use nix::sys::mman::{MlockAllFlags, mlockall};
+use nix::sys::prctl::set_child_subreaper;
+use nix::unistd::{Pid, getpgid, pipe2, write};
 
-use super::lifeline::Lifeline;
-use super::priority::Priority;
+use super::priority::{self, Former};
 use super::shared::Shared;
 use super::signals::{FOR_GROUP, Received, Signals};
-use super::tree::{self, Children};
-use super::{ALARM_MARGIN, Certificate, Command, Lease, Loss, Outcome, guard, memory, wait};
-use crate::clock::monotonic::Alarm;
-use crate::programs::child::{Ended, next_ended, pipe};
+use super::tree::Children;
+use super::{ALARM_MARGIN, Certificate, Command, Lease, Loss, Outcome, guard, wait};
+use crate::programs::child::{Ended, next_ended};
+use crate::programs::lifeline::Lifeline;
 use crate::sys::logger::complain;
+use crate::sys::monotonic::Alarm;
 use crate::sys::os;
 
 /// What the signals during a run of the command ask for, if the lease is lost in that run.
@@ -37,23 +39,27 @@ pub(crate) struct Wrapper {
     pub(crate) signals: Signals,
     pub(crate) alarm: Alarm,
     shared: &'static Shared,
-    /// The priority for the command; `None` = that of this process.
-    priority: Option<Priority>,
-    unused_memory: Range<usize>,
+    /// The priority for the command.
+    priority: Former,
 }
 
 impl Wrapper {
-    /// Prepares this process, which must have only one thread. All its memory stays in RAM, except `unused_memory`.
+    /// Prepares this process, which must have only one thread.
     ///
     /// # Errors
     /// No memory or descriptor is left, or `/proc` does not list the children of this process.
-    pub(crate) fn new(unused_memory: Range<usize>) -> Result<Self, Errno> {
+    pub(crate) fn new() -> Result<Self, Errno> {
         // If this fails, the user learns of it at once, and not only when this node gets the lease.
         Children::open()?;
-        memory::lock(&unused_memory);
-        tree::become_subreaper();
+        if lock_memory().is_err() {
+            complain(format_args!(
+                "cannot lock its own memory, so it may end the command late if a disk hangs. Allow 8 MiB: ulimit -l \
+                 8192, or LimitMEMLOCK=8M"
+            ));
+        }
+        set_child_subreaper(true)?;
         let (signals, alarm, shared) = (Signals::new()?, Alarm::new()?, Shared::new()?);
-        Ok(Self { signals, alarm, shared, priority: Priority::raise(), unused_memory })
+        Ok(Self { signals, alarm, shared, priority: priority::raise() })
     }
 
     /// Whether the last [`run`](Self::run) has started its command.
@@ -86,24 +92,18 @@ impl Wrapper {
         // executed midge. Or midge is the first process of a container, which gets all orphans.
         let children = Children::open()?;
         self.shared.set_certificate(&held.1);
-        let (signal_pipe, to_guard) = pipe()?;
         // An empty pipe must not block the guard, and a full one must not block the wrapper.
-        for end in [&signal_pipe, &to_guard] {
-            // SAFETY: all arguments of this system call are numbers.
-            unsafe {
-                libc::syscall(libc::SYS_fcntl, end.as_raw_fd(), libc::F_SETFL, libc::O_NONBLOCK)
-            };
-        }
-        let (lifeline, of_guard) = Lifeline::new()?;
+        let (signal_pipe, to_guard) = pipe2(OFlag::O_CLOEXEC | OFlag::O_NONBLOCK)?;
+        let lifelines = [Lifeline::new()?, Lifeline::new()?, Lifeline::new()?];
         // SAFETY: this process has one thread, and the copy exits in `guard::run`.
-        let guard = Pid::from_raw(unsafe { os::fork(libc::SIGCHLD)? });
-        if guard.as_raw() == 0 {
+        let Some(guard) = (unsafe { os::fork() })? else {
             drop(to_guard);
             lease.enter_guard();
-            memory::lock(&self.unused_memory);
-            guard::run((command, self.priority), lease, held, signal_pipe, &lifeline, self.shared);
-        }
-        drop((signal_pipe, of_guard));
+            // A child inherits no locks. If this fails, the wrapper has warned.
+            let _ = lock_memory();
+            guard::run((command, self.priority), lease, held, signal_pipe, &lifelines, self.shared);
+        };
+        drop(signal_pipe);
         let ended = self.supervise(guard, &to_guard, lease, children)?;
         lease.forget();
         if self.shared.has_leftovers.load(Ordering::Relaxed) {
@@ -184,4 +184,9 @@ impl Wrapper {
             wait(&self.alarm, takeover_at, next, [Some(self.signals.as_fd()), None, None]);
         }
     }
+}
+
+/// Keeps this process in RAM, so that it goes on even if no disk answers.
+fn lock_memory() -> Result<(), Errno> {
+    mlockall(MlockAllFlags::MCL_CURRENT | MlockAllFlags::MCL_FUTURE)
 }

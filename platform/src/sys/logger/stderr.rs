@@ -15,8 +15,8 @@ use std::os::fd::{AsRawFd, BorrowedFd, IntoRawFd};
 use std::sync::atomic::{AtomicI32, AtomicUsize, Ordering};
 
 use nix::errno::Errno;
-use nix::fcntl::{OFlag, open};
-use nix::libc::{self, S_IFIFO, S_IFSOCK};
+use nix::fcntl::{FcntlArg, OFlag, fcntl, open};
+use nix::libc::{S_IFIFO, S_IFSOCK};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{MsgFlags, send};
 use nix::sys::stat::Mode;
@@ -44,11 +44,9 @@ static OWN: AtomicI32 = AtomicI32::new(-1);
 
 /// From now on, each write goes to the end of the regular file behind stderr.
 pub(super) fn append() {
-    // SAFETY: all arguments of these system calls are numbers.
-    unsafe {
-        let flags = libc::syscall(libc::SYS_fcntl, libc::STDERR_FILENO, libc::F_GETFL);
-        let flags = flags | libc::c_long::from(libc::O_APPEND);
-        libc::syscall(libc::SYS_fcntl, libc::STDERR_FILENO, libc::F_SETFL, flags);
+    if let Ok(flags) = fcntl(os::stderr(), FcntlArg::F_GETFL) {
+        let flags = OFlag::from_bits_retain(flags) | OFlag::O_APPEND;
+        let _ = fcntl(os::stderr(), FcntlArg::F_SETFL(flags));
     }
 }
 
