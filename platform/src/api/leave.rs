@@ -5,10 +5,7 @@ use midge::Instant;
 use super::Api;
 use super::arguments::{content_type, read_switch, refuse_with};
 use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, Values};
-
-/// The warning that a node exits with a vote that its council needs.
-pub(crate) const KEPT_VOTE: &str = "no other node has taken over the vote of this one. If nobody leads now, start this \
-                                    node again with its state directory, or run on another node: midge recover --plan";
+use crate::runtime::voting::KEPT_VOTE;
 
 const KEPT_CLAIM: &[u8] =
     b"warning: the claim still names this cluster, so a new node has to take it over first. See the log\n";

@@ -18,6 +18,8 @@
 pub mod events;
 
 pub(crate) mod clock;
+pub(crate) mod dump;
+pub(crate) mod memory;
 pub(crate) mod server;
 pub(crate) mod socket;
 
@@ -64,7 +66,6 @@ use crate::services::tags::Holds;
 pub use crate::programs::hooks::HookStats;
 pub use clock::TrueTime;
 pub(crate) use config::CONSTANTS;
-pub(crate) use leave::KEPT_VOTE;
 pub(crate) use stats::Figure;
 pub use stats::{Counters, LoopStats, SyncStats};
 pub use summary::VotingStatus;

@@ -1,15 +1,14 @@
-//! The API server of the agent.
+//! The API in the agent's loop: its sockets, and when its clients get a turn.
 
 use log::Level;
-use midge::{Address, Duration, Instant};
+use midge::{Duration, Instant};
 
-use crate::api::events::Events;
-use crate::api::socket::{self, ApiListener};
-use crate::api::{About, Api, Counters};
-use crate::http::{BindError, Buffers, LISTENERS, Server, Topic};
-use crate::runtime::{API, CAPACITY, StartError, descriptors, fill_random, log_lines};
-use crate::services::tags::Holds;
-use crate::sys::logger::say;
+use super::socket::{self, ApiListener, NoApi};
+use super::{About, Api, Counters, VotingStatus};
+use crate::http::{BindError, Buffers, SLOTS, Server, Topic};
+use crate::runtime::{API, Bootstrap, CAPACITY, Driver, Services, StartError};
+use crate::sys::arena::allocations;
+use crate::sys::logger::{dropped, say};
 use crate::sys::os;
 use crate::sys::poll::{Event, Poll};
 use crate::sys::socket::SocketPath;
@@ -19,32 +18,26 @@ const REFUSALS_INTERVAL: Duration = Duration::from_secs(60);
 
 const SOCKET_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Serves the clients of the API, and returns whether there is more to do at once.
-pub(crate) type Serve =
-    fn(&mut Server<'_, ApiListener>, Instant, &Poll, &mut Api<'_, CAPACITY>) -> bool;
+/// An agent that ends goes on answering for this long at most, for example the request that told it to leave.
+const LAST_ANSWERS: Duration = Duration::from_millis(200);
 
-/// The only function of the type [`Serve`]. The agent calls it through a pointer: `ApiSettings::serve` says why.
-pub(crate) fn serve_clients(
-    server: &mut Server<'_, ApiListener>,
-    now: Instant,
-    poll: &Poll,
-    api: &mut Api<'_, CAPACITY>,
-) -> bool {
-    server.run(now, poll, api)
-}
+/// Descriptors for the agent's own files, programs and lookups of names. Clients must not keep the node from voting.
+const OWN_DESCRIPTORS: usize = 448;
+
+pub(crate) const DESCRIPTORS: usize = SLOTS + OWN_DESCRIPTORS;
 
 pub(crate) struct ApiServer<'m> {
-    pub(crate) server: Server<'m, ApiListener>,
-    pub(crate) has_work: bool,
-    pub(crate) about: About,
-    pub(crate) events: &'m mut Events,
+    server: Server<'m, ApiListener>,
+    pub(crate) path: SocketPath,
     pub(crate) counters: Counters,
-    pub(crate) holds: Holds,
-    /// Whether the node has joined a cluster, started one, or learned of a leader since the agent started.
-    pub(crate) is_ready: bool,
+    about: About,
+    has_work: bool,
+    /// The number of the last event that the clients were woken for.
+    last_event: u64,
+    /// How many allocations the start has made.
+    allocated: Option<u32>,
     /// The number of refused clients in the last log line about them, and when the next such line may follow.
     refusals_logged: (u64, Instant),
-    socket_path: SocketPath,
     /// When to check next whether the file of the socket is still there.
     socket_check_at: Instant,
     /// The log has said that the socket is missing.
@@ -52,30 +45,36 @@ pub(crate) struct ApiServer<'m> {
 }
 
 impl<'m> ApiServer<'m> {
+    /// Listens on the sockets of the settings.
+    ///
+    /// # Errors
+    /// One of them cannot be used.
     #[inline(never)]
-    pub(crate) fn new(
-        (listeners, socket_path): ([Option<ApiListener>; LISTENERS], SocketPath),
-        (buffers, events): (&'m mut Buffers, &'m mut Events),
-        poll: &Poll,
-        bound: Address,
-        holds: Holds,
-    ) -> Result<Self, StartError> {
-        let mut server = Server::new(listeners, buffers, poll, API)
-            .map_err(|error| StartError::System("watch the API socket", error))?;
-        server.limit_descriptors(descriptors::for_clients());
-        let mut life = [0; 4];
-        fill_random(&mut life)?;
-        events.begin(u32::from_le_bytes(life));
+    pub(crate) fn new(driver: &Driver<'_>, buffers: &'m mut Buffers) -> Result<Self, NoApi> {
+        let (listeners, path) = socket::listen(&driver.settings.api)?;
+        let limit = os::descriptor_limit();
+        let clients = limit - OWN_DESCRIPTORS.min(limit / 2);
+        if limit < DESCRIPTORS && listeners.iter().any(Option::is_some) {
+            say(
+                Level::Warn,
+                format_args!(
+                    "open_files={limit} note=\"this is enough for only {clients} connections; raise `ulimit -n` to {DESCRIPTORS}\""
+                ),
+            );
+        }
+        let mut server = Server::new(listeners, buffers, &driver.poll, API)
+            .map_err(|error| StartError::System("start the loop", error))?;
+        server.limit_descriptors(clients);
+        let (version, bound) = (env!("CARGO_PKG_VERSION"), driver.udp.bound);
         Ok(Self {
             server,
-            has_work: true,
-            about: About { version: env!("CARGO_PKG_VERSION"), started: os::now(), bound },
-            events,
+            path,
             counters: Counters::default(),
-            holds,
-            is_ready: false,
+            about: About { version, started: os::now(), bound },
+            has_work: true,
+            last_event: 0,
+            allocated: None,
             refusals_logged: (0, Instant::ZERO),
-            socket_path,
             socket_check_at: Instant::ZERO,
             has_lost_socket: false,
         })
@@ -86,35 +85,106 @@ impl<'m> ApiServer<'m> {
         self.has_work = true;
     }
 
-    /// Makes the server continue the answers that a change of the node may concern.
-    pub(crate) fn wake(&mut self) {
-        self.wake_topic(Topic::Changes);
-        self.wake_topic(Topic::Feed);
+    /// Wakes the answers that the news of the services may concern. Call this after [`Services::report`].
+    pub(crate) fn wake(&mut self, driver: &Driver<'_>, services: &mut Services<'_>) {
+        self.counters.syncs.update(os::now(), driver.node.poll_persist().is_none());
+        let (news, last_event) = (core::mem::take(&mut services.news), services.events.last());
+        let has_events = core::mem::replace(&mut self.last_event, last_event) != last_event;
+        if news.restart {
+            self.server.wake();
+        }
+        if news.general {
+            self.server.wake_topic(Topic::Changes);
+        }
+        if news.general || has_events {
+            self.server.wake_topic(Topic::Feed);
+        }
+        while news.locks && let Some(slot) = services.locks.poll_waiter() {
+            self.server.wake_slot(slot);
+        }
+        self.has_work |= has_events || news != Default::default();
     }
 
-    pub(crate) fn wake_topic(&mut self, topic: Topic) {
-        self.server.wake_topic(topic);
-        self.has_work = true;
+    /// When [`run`](Self::run) is due.
+    pub(crate) fn poll_timeout(&self) -> Instant {
+        if self.has_work {
+            Instant::ZERO
+        } else {
+            self.server.poll_timeout().unwrap_or(Instant::FAR_FUTURE)
+        }
     }
 
-    pub(crate) fn wake_slot(&mut self, slot: u16) {
-        self.server.wake_slot(slot);
-        self.has_work = true;
+    /// Whether clients still get answers from a node that has left or stopped.
+    pub(crate) fn is_needed(&self, driver: &Driver<'_>) -> bool {
+        self.has_work && driver.stopped_at.is_some_and(|at| os::now() < at + LAST_ANSWERS)
     }
 
-    pub(crate) fn is_due(&self, now: Instant) -> bool {
-        self.has_work || self.server.poll_timeout().is_some_and(|due| due <= now)
+    /// Gives the clients a turn. Call this in each round.
+    pub(crate) fn run(&mut self, driver: &mut Driver<'_>, services: &mut Services<'_>) {
+        let now = os::now();
+        self.counters.event_loop.add_round(driver.last_round);
+        self.allocated.get_or_insert_with(allocations);
+        self.restore_socket(now, &driver.poll);
+        if now < self.poll_timeout() {
+            return;
+        }
+        let mut has_work = false;
+        self.with_api(driver, services, &mut |api, server, poll| {
+            has_work = server.run(now, poll, api)
+        });
+        self.has_work = has_work;
+        self.log_refusals(now);
+    }
+
+    /// Calls `work` with the API as it is now.
+    pub(crate) fn with_api(
+        &mut self,
+        driver: &mut Driver<'_>,
+        services: &mut Services<'_>,
+        work: &mut dyn FnMut(&mut Api<'_, CAPACITY>, &mut Server<'m, ApiListener>, &Poll),
+    ) {
+        let now = os::now();
+        let counters = &mut self.counters;
+        counters.http = self.server.stats();
+        counters.send_dropped = driver.udp.send_dropped;
+        counters.receive_dropped = driver.udp.receive_dropped();
+        counters.log_dropped = dropped();
+        let peers_errors = driver.state.as_ref().map_or(0, |state| state.errors);
+        counters.state_errors = peers_errors.wrapping_add(driver.voting.state_errors());
+        counters.event_loop.allocations =
+            self.allocated.map_or(0, |it| allocations().wrapping_sub(it));
+        let voting = voting_status(now, driver, services);
+        let awaits = voting.awaits_disk
+            || voting.awaits_clock
+            || voting.awaits_council
+            || voting.awaits_replacement;
+        let mut api = Api {
+            node: driver.node,
+            seeds: services.joining.seeds,
+            locks: services.locks,
+            messages: services.messages,
+            keys: &mut services.keys,
+            about: &self.about,
+            events: services.events,
+            true_time: &mut driver.clock.time,
+            counters,
+            holds: &mut services.holds,
+            voting: &voting,
+            ready: services.has_joined && !awaits,
+            now,
+        };
+        work(&mut api, &mut self.server, &driver.poll);
     }
 
     /// Makes the socket again if somebody has removed its file. Otherwise this node could lead, although no program
     /// can ask it.
-    pub(crate) fn restore_socket(&mut self, now: Instant, poll: &Poll) {
+    fn restore_socket(&mut self, now: Instant, poll: &Poll) {
         let Some(ApiListener::Unix(socket)) = self.server.local_listener() else { return };
         if now < self.socket_check_at {
             return;
         }
         self.socket_check_at = now + SOCKET_CHECK_INTERVAL;
-        let restored = match socket::renew(socket, self.socket_path) {
+        let restored = match socket::renew(socket, self.path) {
             Ok(None) => return,
             Ok(Some(new)) => self
                 .server
@@ -137,13 +207,39 @@ impl<'m> ApiServer<'m> {
         self.has_lost_socket = restored.is_err();
     }
 
-    pub(crate) fn log_refusals(&mut self, now: Instant) {
+    fn log_refusals(&mut self, now: Instant) {
         let stats = self.server.stats();
-        let refusals = stats.busy + stats.accept_errors;
+        let (busy, errors) = (stats.busy, stats.accept_errors);
         let (logged, next) = self.refusals_logged;
-        if refusals > logged && now >= next {
-            log_lines::refusals(&stats);
-            self.refusals_logged = (refusals, now + REFUSALS_INTERVAL);
+        if busy + errors > logged && now >= next {
+            say(
+                Level::Warn,
+                format_args!(
+                    "event=api_refused busy={busy} accept_errors={errors} note=\"too many clients at once\""
+                ),
+            );
+            self.refusals_logged = (busy + errors, now + REFUSALS_INTERVAL);
         }
+    }
+}
+
+fn voting_status(now: Instant, driver: &Driver<'_>, services: &Services<'_>) -> VotingStatus {
+    let Driver { node, voting, .. } = driver;
+    let Services { readiness, founding, .. } = services;
+    let council = &driver.settings.council;
+    let has_claim_store = council.bootstrap == Bootstrap::FoundingClaim;
+    VotingStatus {
+        disk: voting.trouble(),
+        awaits_disk: readiness.awaits_disk(now, node, voting),
+        awaits_clock: readiness.awaits_clock(node),
+        awaits_council: readiness.awaits_council(now, node, has_claim_store),
+        awaits_replacement: readiness.awaits_replacement(now, node, voting.former_id),
+        new_id: voting.new_id,
+        is_running: driver.stopped_at.is_none(),
+        not_founding: founding.error,
+        awaits_founders: founding.awaits_founders(node),
+        claim_fails: services.claim.fails,
+        constants: council.constants,
+        council_since: readiness.council_since(),
     }
 }

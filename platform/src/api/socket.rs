@@ -3,31 +3,28 @@
 use core::fmt;
 use std::os::fd::{AsFd, BorrowedFd};
 
+use log::Level;
 use midge::Address;
 use nix::errno::Errno;
 use nix::sys::stat::Mode;
 use nix::unistd::mkdir;
 
-use crate::http::{Access, BindError, Listener, UnixSocket, bind_unix};
-use crate::runtime::StartError;
+use crate::http::{Access, BindError, LISTENERS, Listener, UnixSocket, bind_unix};
+use crate::runtime::{ApiSettings, StartError, udp};
+use crate::sys::logger::say;
 use crate::sys::os::retry_while_taken;
 use crate::sys::socket::{PATH_BYTES, Socket, SocketPath, SocketPaths};
 
 pub(crate) enum ApiListener {
     Unix(UnixSocket),
-    /// `option` is the command-line option that sets the address: `http` or `metrics`.
-    Tcp {
-        socket: Socket,
-        option: &'static str,
-        bound: Address,
-    },
+    Tcp(Socket),
 }
 
 impl AsFd for ApiListener {
     fn as_fd(&self) -> BorrowedFd<'_> {
         match self {
             Self::Unix(socket) => socket.as_fd(),
-            Self::Tcp { socket, .. } => socket.as_fd(),
+            Self::Tcp(socket) => socket.as_fd(),
         }
     }
 }
@@ -36,9 +33,52 @@ impl Listener for ApiListener {
     fn accept(&self) -> Result<Socket, Errno> {
         match self {
             Self::Unix(socket) => socket.accept(),
-            Self::Tcp { socket, .. } => socket.accept(),
+            Self::Tcp(socket) => socket.accept(),
         }
     }
+}
+
+/// Why an agent with an API cannot run.
+#[derive(Debug)]
+pub(crate) enum NoApi {
+    Socket(SocketPath, NoSocket),
+    Other(StartError),
+}
+
+impl From<StartError> for NoApi {
+    fn from(error: StartError) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl fmt::Display for NoApi {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Socket(path, error) => error.write(f, path),
+            Self::Other(error) => error.fmt(f),
+        }
+    }
+}
+
+/// Listens on all sockets of the settings. Also returns the path of the Unix socket.
+pub(super) fn listen(
+    settings: &ApiSettings,
+) -> Result<([Option<ApiListener>; LISTENERS], SocketPath), NoApi> {
+    let http = listen_tcp(settings.http, "http")?;
+    let metrics = listen_tcp(settings.metrics, "metrics")?;
+    let Some(paths) = &settings.paths else { return Ok(([None, http, metrics], SocketPath::NONE)) };
+    let (socket, path) = bind(paths, settings.access)?;
+    Ok(([Some(ApiListener::Unix(socket)), http, metrics], path))
+}
+
+fn listen_tcp(
+    address: Option<Address>,
+    option: &'static str,
+) -> Result<Option<ApiListener>, StartError> {
+    let Some(address) = address else { return Ok(None) };
+    let (socket, bound) = udp::listen_tcp(address, option)?;
+    say(Level::Info, format_args!("{option}={bound} note=\"read-only, over TCP\""));
+    Ok(Some(ApiListener::Tcp(socket)))
 }
 
 /// Why the agent cannot make its API socket at a path.
@@ -92,10 +132,7 @@ impl NoSocket {
 /// # Errors
 /// A path is accessible, but the agent cannot listen there, for example because another agent does. If neither path is
 /// accessible, the error is about the first one.
-pub(crate) fn bind(
-    paths: &SocketPaths,
-    access: Access,
-) -> Result<(UnixSocket, SocketPath), StartError> {
+fn bind(paths: &SocketPaths, access: Access) -> Result<(UnixSocket, SocketPath), NoApi> {
     let made = make_own_directory(paths.first).map_err(NoSocket::Obstacle);
     let error = match made.and_then(|()| bind_at(&paths.first, access)) {
         Ok(socket) => return Ok((socket, paths.first)),
@@ -107,10 +144,10 @@ pub(crate) fn bind(
         match bind_at(second, access) {
             Ok(socket) => return Ok((socket, *second)),
             Err(other) if other.is_inaccessible() => {}
-            Err(other) => return Err(StartError::Api(*second, other)),
+            Err(other) => return Err(NoApi::Socket(*second, other)),
         }
     }
-    Err(StartError::Api(paths.first, error))
+    Err(NoApi::Socket(paths.first, error))
 }
 
 /// Like [`UnixSocket::renew`], but also makes the default directory again.

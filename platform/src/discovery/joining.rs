@@ -15,14 +15,13 @@ use crate::discovery::search::{Need, Search, Sender};
 use crate::discovery::seeds::{Reliability, Seeds, Source, Spares};
 use crate::runtime::StartError;
 use crate::runtime::fill_random;
-use crate::runtime::log_lines;
 use crate::runtime::settings::{Founders, Settings};
 use crate::runtime::udp::Udp;
 use crate::runtime::voting::{Voting, has_leader};
 use crate::runtime::voting_address;
-use crate::state::state_dir::{self, StateDir};
 use crate::sys::files::FILE_BYTES;
 use crate::sys::helper;
+use crate::sys::logger::say;
 use crate::sys::os;
 use crate::sys::poll::{Events, Poll, Token};
 use crate::sys::signals;
@@ -47,7 +46,6 @@ pub(crate) struct Joining<'s> {
     pub(crate) spares: &'s mut Spares,
     pub(crate) lookup: NameLookup<'s>,
     file: Option<JoinFile<'s>>,
-    pub(crate) state: Option<StateDir>,
     token: Token,
     /// The address that the node must advertise, if there is one: the address of `--advertise`, else the address at
     /// which the node has its vote, else that at which `--bootstrap-members` lists it.
@@ -83,15 +81,6 @@ impl<'s> Joining<'s> {
         let mut random = [0; 8];
         fill_random(&mut random)?;
         seeds.set_random(u64::from_ne_bytes(random));
-        let cluster = settings.member.cluster;
-        let state = settings.state_dir.map(|path| {
-            StateDir::open(path, cluster, start_helper)
-                .map_err(|why| StartError::StateDir(path, why))
-        });
-        let state = state.transpose()?;
-        if let Some(state) = &state {
-            seeds.set_addresses(Source::Peers, &state.peers);
-        }
         let lookup = NameLookup::new(&settings.network.dns, token, resolvers, file);
         let file =
             settings.join_file.map(|path| JoinFile::new(path, start_helper, seeds, spares, answer));
@@ -103,7 +92,6 @@ impl<'s> Joining<'s> {
             spares,
             lookup,
             file,
-            state,
             fixed,
             founders: &settings.council.founders,
             bound,
@@ -228,7 +216,8 @@ impl<'s> Joining<'s> {
         let is_lost = advertise::has_lost_address(own.address);
         let may_move = is_wildcard(self.bound);
         if watch.note_lost(is_lost) {
-            log_lines::lost_address(own.address, may_move);
+            let note = "this machine no longer has this address";
+            say(log::Level::Warn, format_args!("addr={} note=\"{note}\"", own.address));
         }
         let is_alone = alive + suspect == 1;
         // If members have joined the node at this address, the missing route is no reason to move. A loopback address
@@ -282,12 +271,7 @@ impl<'s> Joining<'s> {
             return Instant::FAR_FUTURE;
         }
         let file = self.file.as_ref().map_or(Instant::FAR_FUTURE, JoinFile::poll_timeout);
-        let state = self.state.as_ref().map_or(Instant::FAR_FUTURE, StateDir::poll_timeout);
-        self.lookup
-            .poll_timeout(self.seeds, self.spares)
-            .min(file)
-            .min(state)
-            .min(self.search.poll_timeout())
+        self.lookup.poll_timeout(self.seeds, self.spares).min(file).min(self.search.poll_timeout())
     }
 
     /// Updates all sources of seeds, and hands new addresses to the node.
@@ -296,7 +280,8 @@ impl<'s> Joining<'s> {
         now: Instant,
         poll: &Poll,
         node: &mut Node<N>,
-        udp: &Udp<'_>,
+        udp: &Udp,
+        peers: &[Address],
         seeks_founders: bool,
     ) {
         let status = node.status();
@@ -323,7 +308,7 @@ impl<'s> Joining<'s> {
         }
         let need = Need::of(now, node, seeks_founders);
         if self.seeds.is_full() && self.search.is_due(now, need, self.spares) {
-            self.search_again(now);
+            self.search_again(now, peers);
         }
         let is_own = |seed, is_of_name| advertise::is_own(seed, is_of_name, own, bound);
         self.is_leaving = status.leaving;
@@ -332,21 +317,12 @@ impl<'s> Joining<'s> {
                 file.run(now, poll, self.token, self.seeds, self.spares);
             }
             self.lookup.run(now, poll, self.seeds, self.spares, pace);
-            if let Some(state) = &mut self.state
-                && state.run(now, poll, self.token, node, alone)
-            {
-                self.seeds.set_addresses(Source::Peers, &state.peers);
-            }
             let may_reach = |address| can_send_to(bound, address) && !is_own(address, false);
             let sender = Sender { has_room: &|| udp.has_room_to_spare(), may_reach: &may_reach };
             self.search.run(now, node, self.seeds, self.spares, need, &sender);
         }
         self.seeds.sync(node, now, &is_own);
         self.moved_seeds.run(now, node, self.seeds, &is_own);
-    }
-
-    pub(crate) fn state_dir(&self) -> Option<state_dir::Parts<'_>> {
-        self.state.as_ref().map(StateDir::parts)
     }
 
     /// Adds the known members to the seeds, live ones first. Call this before the node moves to another address. The
@@ -390,15 +366,10 @@ impl<'s> Joining<'s> {
         Some(addresses)
     }
 
-    /// The number of failed writes to the state directory.
-    pub(crate) fn state_errors(&self) -> u32 {
-        self.state.as_ref().map_or(0, |state| state.errors)
-    }
-
     /// Reads the file and looks up the names again. If not all entries fit, a new search asks them.
-    fn search_again(&mut self, now: Instant) {
+    fn search_again(&mut self, now: Instant, peers: &[Address]) {
         self.search.begin(now);
-        self.spares.begin_search(self.seeds, self.state.as_ref().map_or(&[], |state| &state.peers));
+        self.spares.begin_search(self.seeds, peers);
         // Unlike `reload`, this leaves the pauses between the lookups as they are.
         self.seeds.want_all();
         if let Some(file) = &mut self.file {

@@ -13,7 +13,7 @@ use super::member::tag_text;
 use super::starting::Starting;
 use crate::cli::{ON, OPTIONS, Value, check_agent, check_api, check_cluster};
 use crate::discovery::seeds::Seeds;
-use crate::runtime::{Bootstrap, Serve, Settings, serve_clients};
+use crate::runtime::{Bootstrap, Settings};
 use crate::services::keys::{KeyWords, file};
 use crate::sys::os::Strings;
 
@@ -33,8 +33,6 @@ pub struct Builder(Given);
 #[derive(Clone, Debug, Default)]
 pub(super) struct Given {
     options: Vec<(&'static str, String)>,
-    /// See [`ApiSettings::serve`](crate::runtime::ApiSettings::serve).
-    serve: Option<Serve>,
     key: Option<KeyText>,
     pub(super) claim_store: Option<Function>,
 }
@@ -60,12 +58,6 @@ impl Builder {
     fn with(mut self, option: &'static str, value: impl Into<String>) -> Self {
         self.0.options.push((option, value.into()));
         self
-    }
-
-    /// Like `with`, for an option that lets clients connect.
-    fn with_clients(mut self, option: &'static str, value: impl Into<String>) -> Self {
-        self.0.serve = Some(serve_clients);
-        self.with(option, value)
     }
 
     fn with_all<T: ToString>(
@@ -175,7 +167,7 @@ impl Builder {
     /// The path of a socket for clients and commands, such as `midge status --api PATH`. Through this socket, the
     /// command `midge log` changes the log level of the whole program.
     pub fn api(self, path: impl Into<String>) -> Self {
-        self.with_clients("api", path)
+        self.with("api", path)
     }
 
     /// The group that may use the socket of the [`api`](Self::api).
@@ -190,12 +182,12 @@ impl Builder {
 
     /// A TCP address for the status page and the read-only API.
     pub fn http(self, address: SocketAddr) -> Self {
-        self.with_clients("http", address.to_string())
+        self.with("http", address.to_string())
     }
 
     /// A TCP address for metrics and health alone.
     pub fn metrics(self, address: SocketAddr) -> Self {
-        self.with_clients("metrics", address.to_string())
+        self.with("metrics", address.to_string())
     }
 
     /// The nameservers to ask, in place of those of `/etc/resolv.conf`.
@@ -316,7 +308,6 @@ impl Given {
         let cluster = self.last("cluster").map_or(Ok("default"), |value| check_cluster(&value))?;
         let api = self.last("api").map(|value| check_api(&value)).transpose()?;
         let mut settings = Settings::new(cluster, api, Strings::NONE);
-        settings.api.serve = self.serve;
         for option in OPTIONS.iter().flat_map(|group| group.options) {
             let Some(set) = option.set else { continue };
             let name = option.name();

@@ -11,7 +11,7 @@ use midge::council;
 use midge::{Instant, Node};
 
 use super::shared::Shared;
-use crate::runtime::ClaimAnswers;
+use crate::programs::claim_answers::ClaimAnswers;
 
 /// A call that never returns keeps its thread. While there are this many, further calls fail.
 const THREADS: usize = 64;

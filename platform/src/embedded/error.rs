@@ -5,9 +5,11 @@ use std::error::Error;
 
 use midge::ConfigError;
 
+use crate::api::socket::NoApi;
 use crate::cli::OptionError;
 use crate::runtime;
 use crate::services::tags::{NeverLeads, Refusal};
+use crate::state::state_dir::Unusable;
 use crate::sys::redact::without_keys;
 
 /// Why the agent has not started. Nothing of it remains in the process, so the program can start another agent.
@@ -55,6 +57,15 @@ impl From<OptionError> for StartError {
     }
 }
 
+impl From<NoApi> for StartError {
+    fn from(error: NoApi) -> Self {
+        match error {
+            NoApi::Socket(..) => Self::Api(error.to_string()),
+            NoApi::Other(error) => error.into(),
+        }
+    }
+}
+
 impl From<runtime::StartError> for StartError {
     fn from(error: runtime::StartError) -> Self {
         let text = without_keys(&error);
@@ -62,9 +73,8 @@ impl From<runtime::StartError> for StartError {
             runtime::StartError::System(..) => Self::System(text),
             runtime::StartError::Bind(error) if error.is_in_use() => Self::PortInUse(text),
             runtime::StartError::Bind(_) | runtime::StartError::Address(_) => Self::Network(text),
-            runtime::StartError::StateDir(_, runtime::Unusable::InUse) => Self::StateDirInUse(text),
+            runtime::StartError::StateDir(_, Unusable::InUse) => Self::StateDirInUse(text),
             runtime::StartError::StateDir(..) => Self::StateDir(text),
-            runtime::StartError::Api(..) => Self::Api(text),
             runtime::StartError::Keys(..) | runtime::StartError::Config(_) => Self::Option(text),
         }
     }

@@ -1,28 +1,28 @@
 //! What the agent's loop does for the program that embeds the agent. In the shared [`State`], the loop reads what the
 //! program wants, and stores the state of the node.
 
-use std::os::fd::BorrowedFd;
 use std::sync::Arc;
 
 use log::Level;
 use midge::council::{JOB_TAG, JOB_TAG_DELAY, Role};
-use midge::{Address, Duration, Instant, Node, Validity};
+use midge::{Address, Duration, Instant, Validity};
 
 use super::claim_store::{ClaimStore, Function};
 use super::error::LockError;
 use super::loop_messages::{Listening, follow_calls, send_reactions};
 use super::member::{Event, Member};
 use super::shared::{Certainty, Ending, LockState, Shared, State};
-use super::thread::start_helper;
 use crate::api::Api;
 use crate::api::events::{EventRecord, Events, Kind};
+use crate::api::server::ApiServer;
 use crate::clock::monotonic::now_and_slept;
-use crate::runtime::{CAPACITY, ClaimAnswers, Embedder};
-use crate::services::locks::{Progress, Ticket, Wanted};
+use crate::runtime::{CAPACITY, Door, Driver, NAMES, PROGRAM, Services, StartError};
+use crate::services::locks::{Locks, Progress, Ticket, Wanted};
+use crate::services::messages::Messages;
 use crate::services::refusal::{self, Cause};
 use crate::services::tags::Refusal;
-use crate::sys::helper;
 use crate::sys::logger::say;
+use crate::sys::{os, poll};
 
 /// How often the loop checks a lock that the program holds. The lease of a lock lasts 5 s.
 const LOCK_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,9 +38,6 @@ enum JobTag {
 
 pub(super) struct LoopSide {
     shared: Arc<Shared>,
-    /// Whether the node leaves the cluster at [`Ending::Terminate`]. Otherwise it only stops.
-    leaves_on_sigterm: bool,
-    is_ending: bool,
     listening: Listening,
     job_tag: JobTag,
     claim_store: Option<ClaimStore>,
@@ -55,15 +52,9 @@ pub(super) struct LoopSide {
 }
 
 impl LoopSide {
-    pub(super) fn new(
-        shared: Arc<Shared>,
-        leaves_on_sigterm: bool,
-        claim_store: Option<Function>,
-    ) -> Self {
+    pub(super) fn new(shared: Arc<Shared>, claim_store: Option<Function>) -> Self {
         Self {
             shared,
-            leaves_on_sigterm,
-            is_ending: false,
             listening: Listening::default(),
             job_tag: JobTag::Unwanted,
             claim_store: claim_store.map(ClaimStore::new),
@@ -71,19 +62,6 @@ impl LoopSide {
             next: 1,
             lost: 0,
             due: Instant::ZERO,
-        }
-    }
-
-    /// Ends the node if the program wants that. Once the end has begun, the program can no longer change how the node
-    /// ends.
-    fn end(&mut self, api: &mut Api<'_, CAPACITY>, state: &State) {
-        let Some(ending) = state.ending.filter(|_| !self.is_ending) else { return };
-        self.is_ending = true;
-        api.locks.stop_waiting(api.now);
-        if ending == Ending::Leave || self.leaves_on_sigterm {
-            api.node.leave(api.now);
-        } else {
-            api.node.stop(api.now);
         }
     }
 
@@ -284,40 +262,6 @@ impl LoopSide {
         self.due = self.due.min(now + left.min(LOCK_INTERVAL));
         Some(Certainty { token, until: now + left, slept_ns })
     }
-}
-
-impl Embedder for LoopSide {
-    fn waker(&self) -> BorrowedFd<'_> {
-        self.shared.waker()
-    }
-
-    fn start_helper(&self) -> helper::Start {
-        start_helper
-    }
-
-    fn poll_timeout(&self) -> Instant {
-        self.claim_store.as_ref().map_or(self.due, |store| store.poll_timeout().min(self.due))
-    }
-
-    fn call_claim_store(
-        &mut self,
-        now: Instant,
-        node: &mut Node<CAPACITY>,
-        claim: &mut ClaimAnswers,
-    ) {
-        let Some(store) = &mut self.claim_store else { return };
-        match store.run(now, node, &self.shared) {
-            Some(Ok(entry)) => claim.handle(now, node, Ok(&entry)),
-            Some(Err(why)) => claim.handle(now, node, Err(&why)),
-            None => {}
-        }
-    }
-
-    fn forget_claim_call(&mut self) {
-        if let Some(store) = &mut self.claim_store {
-            store.forget_call();
-        }
-    }
 
     fn serve(&mut self, api: &mut Api<'_, CAPACITY>) {
         // The loop clears the waker before it reads the state. So a later request of the program wakes the loop again.
@@ -334,12 +278,75 @@ impl Embedder for LoopSide {
         has_changed |= self.follow_locks(api, &mut state);
         has_changed |= follow_calls(api, &mut state);
         self.due = self.due.min(send_reactions(api, &mut state));
-        self.end(api, &state);
         has_changed |= self.listening.give_messages(api, &mut state);
         has_changed |= state.started.replace(Ok(())).is_none();
         if has_changed {
             shared.announce(state);
         }
+    }
+}
+
+pub(super) struct Library<'s> {
+    pub(super) services: Services<'s>,
+    pub(super) api: ApiServer<'s>,
+    pub(super) side: LoopSide,
+}
+
+impl Door for Library<'_> {
+    fn parts(&mut self) -> Option<(&mut Locks, &mut Messages)> {
+        Some((self.services.locks, self.services.messages))
+    }
+
+    fn poll_timeout(&self, _: &Driver<'_>) -> Instant {
+        let next = self.services.poll_timeout().min(self.api.poll_timeout()).min(self.side.due);
+        self.side.claim_store.as_ref().map_or(next, |store| store.poll_timeout().min(next))
+    }
+
+    fn handle_event(&mut self, event: &poll::Event) {
+        match event.token() {
+            NAMES => self.services.joining.lookup.handle_event(),
+            PROGRAM => self.side.due = Instant::ZERO,
+            _ => self.api.handle_event(event),
+        }
+    }
+
+    fn run(&mut self, driver: &mut Driver<'_>) -> Result<(), StartError> {
+        let Self { services, api, side } = self;
+        services.run(driver)?;
+        let now = os::now();
+        let is_due = side.due.min(api.poll_timeout()) <= now;
+        api.run(driver, services);
+        if is_due {
+            api.with_api(driver, services, &mut |api, _, _| side.serve(api));
+            if let Some(ending) = side.shared.lock().ending
+                && !driver.node.is_shutting_down()
+            {
+                driver.shut_down(Some(services.locks), ending == Ending::Leave);
+                side.due = now;
+            }
+        }
+        if let Some(store) = side.claim_store.as_mut().filter(|_| driver.stopped_at.is_none()) {
+            if services.news.restart {
+                store.forget_call();
+            }
+            match store.run(now, driver.node, &side.shared) {
+                Some(Ok(entry)) => services.claim.handle(now, driver.node, Ok(&entry)),
+                Some(Err(why)) => services.claim.handle(now, driver.node, Err(&why)),
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn report(&mut self, driver: &mut Driver<'_>) {
+        self.services.report(driver);
+        self.api.wake(driver, &mut self.services);
+    }
+
+    fn is_needed(&mut self, driver: &mut Driver<'_>) -> bool {
+        self.services.stop(driver);
+        self.api.wake(driver, &mut self.services);
+        self.api.is_needed(driver)
     }
 }
 

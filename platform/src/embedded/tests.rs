@@ -23,10 +23,10 @@ use super::request::{BroadcastRequest, SendRequest};
 use super::shared::{Certainty, Ending, Holding, KEPT_EVENTS, Shared};
 use super::shutdown::Shutdown;
 use super::thread::{Pages, leave_signals_to_the_program};
+use crate::api::memory::Memory;
 use crate::api::tests::Cluster;
 use crate::cli::OPTIONS;
 use crate::clock::monotonic::now_and_slept;
-use crate::runtime::Memory;
 
 /// A new agent needs a `Memory::empty()`. Instead of writing this value, it takes new pages, whose bytes are all zero.
 /// So all bytes of that value must be zero, too.
@@ -86,7 +86,7 @@ fn members_that_are_forgotten_at_the_same_time_do_not_stay_in_the_list() {
     let mut cluster = Cluster::new(22);
     cluster.run(midge::Duration::from_secs(10));
     let shared = Arc::new(Shared::new().unwrap());
-    let mut side = LoopSide::new(Arc::clone(&shared), false, None);
+    let mut side = LoopSide::new(Arc::clone(&shared), None);
     let mut count_members = |cluster: &mut Cluster| {
         cluster.record_events();
         let mut state = shared.lock();

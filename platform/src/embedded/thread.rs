@@ -12,12 +12,14 @@ use nix::sys::signal::{SigSet, Signal};
 
 use super::builder::Given;
 use super::error::{Halted, StartError};
-use super::loop_side::LoopSide;
+use super::loop_side::{Library, LoopSide};
 use super::shared::Shared;
-use crate::runtime::{self, Memory};
+use crate::api::memory::Memory;
+use crate::api::server::ApiServer;
+use crate::runtime::{self, Driver, PROGRAM, Services};
 use crate::sys::helper::Work;
 use crate::sys::os::Reason;
-use crate::sys::poll::errno;
+use crate::sys::poll::{Interest, errno};
 use crate::sys::socket::Socket;
 
 /// The stack of a thread that reads or writes a small file.
@@ -68,13 +70,17 @@ impl Drop for End {
 
 fn run(given: &Given, mut pages: Pages, shared: &Arc<Shared>) -> Result<(), StartError> {
     leave_signals_to_the_program();
-    let memory = pages.memory();
-    let settings = given.apply(&mut memory.seeds)?;
-    let leaves_on_sigterm = settings.leaves_on_sigterm.unwrap_or(settings.state_dir.is_none());
-    let side = LoopSide::new(Arc::clone(shared), leaves_on_sigterm, given.claim_store.clone());
-    let mut driver = runtime::prepare(&settings, memory, Some(side))?;
-    driver.run().map_err(|halt| StartError::System(halt.to_string()))?;
-    shared.lock().has_left = driver.has_left();
+    let Memory { node, tables, buffers, .. } = pages.memory();
+    let settings = given.apply(&mut tables.seeds)?;
+    let mut driver = Driver::open(&settings, node, start_helper, false)?;
+    let added = driver.poll.add(shared.waker(), PROGRAM, Interest::Read);
+    added.map_err(|error| runtime::StartError::System("start the loop", error))?;
+    let services = Services::start(&mut driver, tables)?;
+    let api = ApiServer::new(&driver, buffers)?;
+    services.log_start(&driver, api.path);
+    let side = LoopSide::new(Arc::clone(shared), given.claim_store.clone());
+    driver.run(&mut Library { services, api, side })?;
+    shared.lock().has_left = driver.node.has_left();
     Ok(())
 }
 

@@ -66,6 +66,11 @@ impl Clients {
         self.due
     }
 
+    /// Call this after an event of a socket.
+    pub(super) fn wake(&mut self) {
+        self.due = Instant::ZERO;
+    }
+
     /// Sends the next page, or accepts the next client.
     pub(super) fn run<const N: usize>(
         &mut self,
@@ -74,6 +79,9 @@ impl Clients {
         node: &mut Node<N>,
         time: &mut TrueTime<'_>,
     ) {
+        if now < self.due {
+            return;
+        }
         self.due = Instant::ZERO;
         let Some(client) = &mut self.client else {
             let Ok(socket) = self.listener.accept() else {

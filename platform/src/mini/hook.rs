@@ -27,6 +27,8 @@ pub(super) struct Hook {
     /// The newest change of the leader, if the program has not started for it yet.
     change: Option<(Option<Address>, Term)>,
     retry_at: Instant,
+    /// When `midge-mini` ends, even if the program still runs.
+    ends_at: Instant,
 }
 
 impl Hook {
@@ -37,6 +39,7 @@ impl Hook {
             task: Task::default(),
             change: None,
             retry_at: Instant::ZERO,
+            ends_at: Instant::FAR_FUTURE,
         }
     }
 
@@ -44,26 +47,20 @@ impl Hook {
         self.change = self.command.is_some().then_some((leader, term));
     }
 
-    /// Whether a program runs, or still has to run.
-    pub(super) fn is_needed(&self) -> bool {
-        self.task.is_busy() || self.change.is_some()
-    }
-
-    /// Call this when `midge-mini` is about to end. The result is the time at which it stops waiting for the program.
-    ///
-    /// If the program still runs for an earlier change, this run gets only half of [`FINAL_WAIT`]. The other half is
-    /// for the newest change.
-    pub(super) fn limit(&mut self, now: Instant) -> Instant {
+    /// Call this when the node has ended. Returns whether `midge-mini` still has to wait for the program.
+    pub(super) fn stop(&mut self, now: Instant) -> bool {
+        self.ends_at = self.ends_at.min(now + FINAL_WAIT);
         if self.change.is_some() {
+            // A run for an earlier change leaves half of the time to the newest one.
             self.task.limit(now + FINAL_WAIT.scale(1, 2));
         }
-        now + FINAL_WAIT
+        now < self.ends_at && (self.task.is_busy() || self.change.is_some())
     }
 
     /// The next time at which the loop has to call [`run`](Self::run). The loop also calls it after each event.
     pub(super) fn poll_timeout(&self) -> Instant {
         let is_waiting = self.change.is_some() && !self.task.is_busy();
-        if is_waiting { self.retry_at } else { self.task.poll_timeout() }
+        self.ends_at.min(if is_waiting { self.retry_at } else { self.task.poll_timeout() })
     }
 
     /// Starts the program if the leader has changed, and ends a program that takes too long.

@@ -23,27 +23,18 @@ use crate::discovery::address::is_wildcard;
 use crate::discovery::address_watch::AddressWatch;
 use crate::discovery::advertise::{self, Choice, Known, NoChoice};
 use crate::http::{Access, bind_unix};
-use crate::runtime::clock::ClockWatch;
-use crate::runtime::lease_log::LeaseLog;
-use crate::runtime::udp::{Buffer, Received, Sent, Udp};
-use crate::runtime::voting::{Voting, log_departure};
-use crate::runtime::{
-    Bootstrap, CAPACITY, DISK, NAMES, SIGNALS, StartError, UDP, start_node, voting_address,
-};
-use crate::services::keys::{Reader, SessionWatch, log_sealing};
-use crate::state::state_dir::StateDir;
+use crate::runtime::{Bootstrap, CAPACITY, DISK, Door, Driver, StartError, voting_address};
+use crate::services::keys::{Reader, log_sealing};
+use crate::services::locks::Locks;
+use crate::services::messages::Messages;
 use crate::sys::helper;
 use crate::sys::logger::{self, say};
 use crate::sys::os::{self, Reason, Slot, Strings};
-use crate::sys::poll::{Events, Poll};
-use crate::sys::signals::{Request, Signals};
+use crate::sys::signals::Request;
 use crate::sys::text::Quoted;
 use clients::Clients;
 use hook::Hook;
 use options::Options;
-
-/// The most datagrams that one round of the loop reads.
-const BATCH: usize = 64;
 
 /// Only the owner and the group of the local socket may connect to it.
 const ACCESS: Access = Access { mode: 0o660, group: None };
@@ -59,7 +50,7 @@ pub(crate) fn run(arguments: Strings, environment: Strings) -> ! {
     if options.is_status_command {
         print(clients::ask(&options));
     }
-    os::exit(take_part(&options))
+    os::exit(take_part(&options).unwrap_or_else(|error| fail(1, format_args!("{error}"))))
 }
 
 /// Prints a text, and ends the program. It is no error if the reader has closed the pipe.
@@ -76,360 +67,191 @@ fn fail(status: c_int, why: fmt::Arguments<'_>) -> ! {
     os::exit(status)
 }
 
-/// Returns the value, or ends the program with the error.
-fn need<T>(result: Result<T, impl Into<StartError>>) -> T {
-    result.unwrap_or_else(|error| refuse_start(&error.into()))
-}
-
-#[inline(never)]
-fn refuse_start(error: &StartError) -> ! {
-    fail(1, format_args!("{error}"))
-}
-
-/// Like [`need`], for a system call. The error says `what` the call was for.
-fn need_system<T>(what: &'static str, result: Result<T, Errno>) -> T {
-    need(result.map_err(|error| StartError::System(what, error)))
-}
-
-/// Runs the node, and returns the exit status. This function is inlined, because a call would need another page of the
-/// stack.
-#[inline(always)]
-fn take_part(options: &Options) -> c_int {
-    logger::init(options.settings.log);
-    let mut mini = Mini::new(options);
+/// Runs the node, and returns the exit status.
+fn take_part(options: &Options) -> Result<c_int, StartError> {
+    let settings = &options.settings;
+    logger::init(settings.log);
+    let node = NODE.take().expect("there is one loop");
+    let mut driver = Driver::open(settings, node, helper::fork, true)?;
+    start_node(options, &mut driver)?;
     let socket = bind_unix(&options.socket_path(), ACCESS);
     let socket =
         socket.unwrap_or_else(|error| fail(1, format_args!("--api: {}: {error}", options.api)));
-    let ended = mini.run(&mut Clients::new(socket, &mini.poll));
-    need(ended);
-    mini.status
+    let key_file = settings.keys.file.zip(driver.node.keyring());
+    let may_move = settings.network.advertise.is_none() && is_wildcard(driver.udp.bound);
+    let mut mini = Mini {
+        options,
+        clients: Clients::new(socket, &driver.poll),
+        hook: Hook::new(settings),
+        key_file: key_file.map(|(path, (keyring, _))| Reader::new(os::now(), path, keyring)),
+        watch: may_move.then_some(AddressWatch::NEW),
+        status: 0,
+    };
+    // SAFETY: the program has one thread.
+    unsafe { os::release_stack() };
+    driver.run(&mut mini)?;
+    Ok(mini.status)
+}
+
+/// This function is not inlined, so that its part of the stack is free again when the loop runs.
+#[inline(never)]
+fn start_node(options: &Options, driver: &mut Driver<'_>) -> Result<(), StartError> {
+    let (settings, bound) = (&options.settings, driver.udp.bound);
+    let given = settings.network.advertise;
+    let given =
+        given.or_else(|| voting_address::wait(&driver.voting, bound, &mut driver.poll, true));
+    let mut seeds = known_addresses(options, driver);
+    let choice = choose_address(given, bound, &seeds).map_err(StartError::Address)?;
+    if choice.lacks_route {
+        // Once there is a route, another address may be the right one. The running node cannot change to it.
+        fail(
+            1,
+            format_args!(
+                "there is no default route; give --bind ADDR, or start again when there is one"
+            ),
+        );
+    }
+    let own = choice.address;
+    driver.start_node(own, &settings.member.tags)?;
+    seeds.extend(driver.other_voters().take(SEEDS - seeds.len()));
+    let node = &mut *driver.node;
+    for seed in seeds.iter().filter(|seed| !advertise::is_own(**seed, false, own, bound)) {
+        // If there is no room, the other seeds are enough.
+        let _ = node.join(os::now(), *seed);
+    }
+    node.describe_seeds(&|seed| !options.seeds.contains(seed), 0);
+    say(
+        Level::Info,
+        format_args!(
+            concat!(
+                "midge-mini=",
+                env!("CARGO_PKG_VERSION"),
+                " addr={} bind={} cluster={} name={}"
+            ),
+            own,
+            bound,
+            settings.member.cluster,
+            Quoted(&settings.member.name),
+        ),
+    );
+    log_sealing(node);
+    if settings.council.bootstrap == Bootstrap::Alone
+        && let Err(why) = node.found(os::now(), settings.council.constants)
+    {
+        say(Level::Info, format_args!("bootstrap=no note=\"{why}\""));
+    }
+    Ok(())
 }
 
 struct Mini<'s> {
     options: &'s Options,
-    poll: Poll,
-    node: &'static mut Node<CAPACITY>,
-    udp: Udp<'s>,
-    bound: Address,
-    /// This field is before `state`, for the same reason as in [`Driver`](crate::runtime::driver::Driver).
-    voting: Voting,
-    state: Option<StateDir>,
-    clock: ClockWatch,
-    session: SessionWatch,
+    clients: Clients,
+    hook: Hook,
     /// `None` if the node has no key file.
     key_file: Option<Reader>,
-    signals: Signals,
-    hook: Hook,
-    lease_log: LeaseLog,
     /// Watches whether other nodes can reach the node's address. `None` if `--advertise` or `--bind` gives the address.
     watch: Option<AddressWatch>,
-    /// SIGINT came while the node was leaving or stopping.
-    is_interrupted: bool,
-    /// At its end, the program waits for the hook, but only until this instant. `None` while the node runs.
-    ends_at: Option<Instant>,
     /// The exit status.
     status: c_int,
 }
 
-impl<'s> Mini<'s> {
-    /// This function is not inlined, so that its part of the stack is free again when the loop runs.
-    #[inline(never)]
-    fn new(options: &'s Options) -> Self {
-        let settings = &options.settings;
-        let node = NODE.take().expect("there is one loop");
-        let mut poll = need_system("start the loop", Poll::new());
-        let signals = need_system("handle signals", Signals::new(&poll, SIGNALS));
-        let (udp, bound) = need(Udp::bind(settings, &poll, UDP));
-        let cluster = settings.member.cluster;
-        let open = |path| {
-            need(
-                StateDir::open(path, cluster, helper::fork)
-                    .map_err(|why| StartError::StateDir(path, why)),
-            )
-        };
-        let state = settings.state_dir.map(open);
-        let mut seeds = known_addresses(options, state.as_ref());
-        let state_dir = state.as_ref().map(StateDir::parts);
-        let mut voting = need(Voting::open(settings, state_dir, helper::fork));
-        let given = settings.network.advertise;
-        let given = given.or_else(|| voting_address::wait(&voting, bound, &mut poll, true));
-        let choice = need(choose_address(given, bound, &seeds).map_err(StartError::Address));
-        if choice.lacks_route {
-            // Once there is a route, another address may be the right one. The running node cannot change to it.
-            fail(
-                1,
-                format_args!(
-                    "there is no default route, so midge-mini cannot tell at which address others reach it; \
-                     give --bind ADDR, or start midge-mini again when there is a route"
-                ),
-            );
-        }
-        let own = choice.address;
-        let identity = need(voting.begin(own));
-        identity.other_voters().for_each(|voter| add_seed(&mut seeds, voter));
-        let keys = &settings.keys;
-        if keys.is_on() {
-            os::hide_memory();
-        }
-        need(keys.load(node).map_err(|error| StartError::Keys(keys.path(), error)));
-        let key_file = keys.file.zip(node.keyring());
-        let key_file = key_file.map(|(path, (keyring, _))| Reader::new(os::now(), path, keyring));
-        need(start_node(settings, node, own, &settings.member.tags, &identity));
-        let is_own = |seed: &Address| advertise::is_own(*seed, false, own, bound);
-        for seed in seeds.iter().filter(|seed| !is_own(seed)) {
-            // There is room for all seeds.
-            let _ = node.join(os::now(), *seed);
-        }
-        node.describe_seeds(&|seed| !options.seeds.contains(seed), 0);
-        let name = Quoted(&settings.member.name);
-        let version = env!("CARGO_PKG_VERSION");
-        say(
-            Level::Info,
-            format_args!(
-                "midge-mini={version} addr={own} bind={bound} cluster={cluster} name={name}"
-            ),
-        );
-        log_sealing(node);
-        if settings.council.bootstrap == Bootstrap::Alone
-            && let Err(why) = node.found(os::now(), settings.council.constants)
-        {
-            say(Level::Info, format_args!("bootstrap=no note=\"{why}\""));
-        }
-        let may_move = settings.network.advertise.is_none() && is_wildcard(bound);
-        Self {
-            options,
-            poll,
-            node,
-            udp,
-            bound,
-            state,
-            voting,
-            clock: ClockWatch::new(&settings.clock),
-            session: SessionWatch::default(),
-            key_file,
-            signals,
-            hook: Hook::new(settings),
-            lease_log: LeaseLog::EMPTY,
-            watch: may_move.then_some(AddressWatch::NEW),
-            is_interrupted: false,
-            ends_at: None,
-            status: 0,
+impl Door for Mini<'_> {
+    fn parts(&mut self) -> Option<(&mut Locks, &mut Messages)> {
+        None
+    }
+
+    fn poll_timeout(&self, _: &Driver<'_>) -> Instant {
+        let next = self.clients.poll_timeout().min(self.hook.poll_timeout());
+        self.key_file.as_ref().map_or(next, |file| file.poll_timeout().min(next))
+    }
+
+    fn handle_event(&mut self, _: &crate::sys::poll::Event) {
+        self.clients.wake();
+    }
+
+    fn handle_signal(&mut self, _: &mut Driver<'_>, request: Request) {
+        match request {
+            Request::Child => self.hook.handle_ends(os::now()),
+            Request::Reload => self.key_file.iter_mut().for_each(Reader::refresh),
+            _ => {}
         }
     }
 
-    fn run(&mut self, clients: &mut Clients) -> Result<(), StartError> {
-        let mut events = Events::new();
-        let mut incoming: Buffer = [0; _];
-        // SAFETY: the program has one thread.
-        unsafe { os::release_stack() };
-        // A signal may have come while the node waited for its address.
-        self.handle_signals();
-        self.flush();
-        while !self.has_ended() {
-            let due = if self.udp.is_readable { Instant::ZERO } else { self.poll_timeout() };
-            let due = due.min(clients.poll_timeout());
-            match self.poll.wait(&mut events, Some(due.since(os::now()))) {
-                Ok(()) | Err(Errno::EINTR) => {}
-                Err(error) => return Err(StartError::System("wait for events", error)),
-            }
-            // If the machine slept or was paused, the node has to know this before it handles input.
-            self.clock.read(self.node);
-            for event in events.iter() {
-                match event.token() {
-                    UDP => {
-                        self.udp.is_readable |= event.is_readable() || event.is_error();
-                        self.udp.resume(&self.poll);
-                    }
-                    SIGNALS => self.handle_signals(),
-                    // All other events only wake the loop, because each round checks their sources anyway.
-                    _ => {}
-                }
-            }
-            self.receive(&mut incoming);
-            let now = os::now();
-            self.node.handle_timeout(now);
-            self.clock.run(now, self.node);
-            self.update_peers(now);
-            self.update_keys(now);
-            self.check_address(now);
-            self.flush();
-            clients.run(now, &self.poll, self.node, &mut self.clock.time);
-            self.hook.run(now, &self.poll, self.node);
-        }
+    fn run(&mut self, driver: &mut Driver<'_>) -> Result<(), StartError> {
+        let now = os::now();
+        self.update_keys(now, driver);
+        self.check_address(now, driver);
+        self.clients.run(now, &driver.poll, driver.node, &mut driver.clock.time);
+        self.hook.run(now, &driver.poll, driver.node);
         Ok(())
     }
 
-    fn poll_timeout(&self) -> Instant {
-        let next = self.clock.poll_timeout().min(self.voting.poll_timeout());
-        let next = self.key_file.as_ref().map_or(next, |file| file.poll_timeout().min(next));
-        // A node that leaves stores no addresses of members.
-        let state = self.state.as_ref().filter(|_| !self.node.status().leaving);
-        let next = state.map_or(next, |state| state.poll_timeout().min(next));
-        let next = self.node.poll_timeout().map_or(next, |due| due.min(next));
-        next.min(self.hook.poll_timeout()).min(self.ends_at.unwrap_or(Instant::FAR_FUTURE))
-    }
-
-    /// Whether the program can end. At its end, the program waits for the hook, unless SIGINT comes during the
-    /// shutdown.
-    fn has_ended(&mut self) -> bool {
-        let now = os::now();
-        if self.ends_at.is_none() && (self.node.has_left() || self.node.may_stop()) {
-            log_departure(self.node);
-            self.end_soon(now);
-        }
-        let is_over = |until| now >= until || !self.hook.is_needed();
-        self.is_interrupted || self.ends_at.is_some_and(is_over)
-    }
-
-    /// The program ends when the hook has run.
-    fn end_soon(&mut self, now: Instant) {
-        self.flush();
-        self.ends_at = Some(self.hook.limit(now));
-    }
-
-    fn handle_signals(&mut self) {
-        while let Some(request) = self.signals.next() {
-            let now = os::now();
-            match request {
-                Request::Interrupt if self.node.is_shutting_down() => self.is_interrupted = true,
-                Request::Terminate if self.node.is_shutting_down() => {}
-                // With a state directory, the node can come back with its vote. So it does not leave.
-                Request::Terminate if self.voting.is_durable() => self.node.stop(now),
-                Request::Terminate | Request::Interrupt => self.node.leave(now),
-                Request::Child => self.hook.handle_ends(now),
-                Request::Reload => self.key_file.iter_mut().for_each(Reader::refresh),
-                Request::Dump => {}
+    fn report(&mut self, driver: &mut Driver<'_>) {
+        match driver.voting.poll_trouble() {
+            Some(Some(trouble)) => {
+                say(Level::Warn, format_args!("event=no_vote note=\"{trouble}\""))
             }
+            Some(None) => say(Level::Info, format_args!("event=votes")),
+            None => {}
+        }
+        while let Some(event) = driver.node.poll_event() {
+            self.log(&event);
         }
     }
 
+    fn is_needed(&mut self, _: &mut Driver<'_>) -> bool {
+        self.hook.stop(os::now())
+    }
+}
+
+impl Mini<'_> {
     /// Gives the node the keys of the key file, if they have changed. This function is not inlined, so that the loop
     /// needs less of the stack.
     #[inline(never)]
-    fn update_keys(&mut self, now: Instant) {
+    fn update_keys(&mut self, now: Instant, driver: &mut Driver<'_>) {
         if let Some(file) = &mut self.key_file
             && let Some(sealing) = self.options.settings.keys.sealing
-            && let Some(keyring) = file.run(now, helper::fork, &self.poll, DISK)
+            && let Some(keyring) = file.run(now, helper::fork, &driver.poll, DISK)
         {
             // `set_keys` ignores these zeros, because the node already has a session.
-            self.node.set_keys(keyring, sealing, [0; SESSION_BYTES]);
-            log_sealing(self.node);
-        }
-    }
-
-    /// The node answers each datagram before it reads the next one.
-    fn receive(&mut self, incoming: &mut Buffer) {
-        for _ in 0..BATCH {
-            if !self.udp.is_readable {
-                return;
-            }
-            match self.udp.receive(incoming) {
-                Received::Nothing => self.udp.is_readable = false,
-                Received::Datagram(from, len) => {
-                    // The node counts what it rejects.
-                    let _ = self.node.handle_datagram(os::now(), from, &incoming[..len]);
-                    self.flush();
-                }
-            }
-        }
-    }
-
-    /// Stores addresses of members for the next start.
-    fn update_peers(&mut self, now: Instant) {
-        let Status { alive, suspect, isolated, leaving, .. } = self.node.status();
-        if let Some(state) = &mut self.state
-            && !leaving
-        {
-            state.run(now, &self.poll, NAMES, self.node, isolated || alive + suspect < 2);
+            driver.node.set_keys(keyring, sealing, [0; SESSION_BYTES]);
+            log_sealing(driver.node);
         }
     }
 
     /// Ends the program if its next start would take a better address: see `docs/mini.md`. This function is not
     /// inlined, so that the loop needs less of the stack.
     #[inline(never)]
-    fn check_address(&mut self, now: Instant) {
+    fn check_address(&mut self, now: Instant, driver: &mut Driver<'_>) {
         let Some(watch) = &mut self.watch else { return };
-        if !watch.start_check_if_due(now) || self.node.is_shutting_down() || self.ends_at.is_some()
-        {
+        if !watch.start_check_if_due(now) || driver.node.is_shutting_down() {
             return;
         }
-        let Status { own, joined, isolated, .. } = self.node.status();
-        let own = own.address;
+        let Status { own, joined, isolated, .. } = driver.node.status();
+        let (own, bound) = (own.address, driver.udp.bound);
         let is_lost = advertise::has_lost_address(own);
-        let should_choose = watch.note_doubt(now, is_lost || isolated || !joined);
-        let (address, what) = match voting_address::find(&self.voting, self.bound) {
-            // The next start would take the same address again.
-            Some(voting) if voting == own => return,
-            Some(voting) => (voting, "has this address again, at which the node has its vote"),
-            None if !should_choose => return,
-            None if is_lost => (own, "no longer has this address"),
-            None => match self.next_address().filter(|next| *next != own) {
-                Some(next) => (next, "now sends from this address, and no member answers the node"),
-                None => return,
-            },
-        };
-        say(
-            Level::Error,
-            format_args!("addr={address} note=\"this machine {what}; start midge-mini again\""),
-        );
-        self.status = 1;
-        // The node cannot hand over in order, so it gives up its leadership at once.
-        self.node.handle_disruption(now);
-        self.node.stop(now);
-        self.end_soon(now);
-    }
-
-    /// The address that the next start would choose by the route to the other nodes, if that address is usable.
-    fn next_address(&self) -> Option<Address> {
-        let seeds = known_addresses(self.options, self.state.as_ref());
-        let choice = choose_address(None, self.bound, &seeds).ok()?;
+        let is_doubtful = watch.note_doubt(now, is_lost || isolated || !joined);
         // Without a route, the next start would fail. At a loopback address, no other machine reaches the node.
-        let is_usable = !choice.lacks_route && !advertise::is_loopback(choice.address);
-        is_usable.then_some(choice.address)
-    }
-
-    /// Does what the node asks for: writes its vote, sends its datagrams and logs its events. The loop calls this after
-    /// each input to the node.
-    fn flush(&mut self) {
-        let now = os::now();
-        let state_dir = self.state.as_ref().map(StateDir::parts);
-        self.voting.run(now, &self.poll, state_dir, self.node);
-        match self.voting.poll_trouble() {
-            Some(Some(trouble)) => {
-                say(Level::Warn, format_args!("event=no_vote note=\"{trouble}\""));
-            }
-            Some(None) => say(Level::Info, format_args!("event=votes")),
-            None => {}
-        }
-        // When this node stops leading, it logs that before it sends any datagram. Otherwise the next leader could log
-        // its leadership earlier.
-        self.lease_log.update(self.node, self.clock.time.window());
-        self.send();
-        while let Some(event) = self.node.poll_event() {
-            self.report(&event);
-        }
-    }
-
-    fn send(&mut self) {
-        while !self.udp.is_full() {
-            let mut now = os::now();
-            if self.node.keyring().is_some() {
-                match self.session.check(&mut self.clock.time, self.node, os::now) {
-                    Ok(time) => now = time,
-                    Err(_) => return,
-                }
-            }
-            let transmit = self.node.poll_transmit(now, &mut self.udp.outgoing);
-            if transmit.is_none_or(|transmit| {
-                self.udp.send(now, self.node, transmit, &self.poll) == Sent::Full
-            }) {
-                return;
-            }
+        let is_better = |it: Choice| {
+            it.address != own && !it.lacks_route && !advertise::is_loopback(it.address)
+        };
+        let next = || choose_address(None, bound, &known_addresses(self.options, driver));
+        let has_to_move = match voting_address::find(&driver.voting, bound) {
+            Some(voting) => voting != own,
+            None => is_doubtful && (is_lost || next().is_ok_and(is_better)),
+        };
+        if has_to_move {
+            let note = "the node needs another address now; start midge-mini again";
+            say(Level::Error, format_args!("addr={own} note=\"{note}\""));
+            // The node cannot hand over in order, so it gives up its leadership at once.
+            driver.node.handle_disruption(now);
+            driver.node.stop(now);
+            (driver.stopped_at, self.status) = (Some(now), 1);
         }
     }
 
     /// Logs an event. Most events have the same name as in the API of `midge agent`.
-    fn report(&mut self, event: &Event) {
+    fn log(&mut self, event: &Event) {
         let (name, address) = match *event {
             Event::Leader { address, term } => {
                 self.hook.set_change(address, term);
@@ -466,10 +288,9 @@ impl<'s> Mini<'s> {
 }
 
 /// The addresses of `--join`, then those of members that the state directory remembers.
-fn known_addresses(options: &Options, state: Option<&StateDir>) -> Seeds {
+fn known_addresses(options: &Options, driver: &Driver<'_>) -> Seeds {
     let mut seeds = options.seeds.clone();
-    let peers = state.into_iter().flat_map(|state| &state.peers);
-    peers.for_each(|peer| add_seed(&mut seeds, *peer));
+    seeds.extend(driver.peers().iter().copied().take(SEEDS - seeds.len()));
     seeds
 }
 
@@ -489,9 +310,4 @@ fn choose_address(
         // network would choose a loopback address.
         unresolved: true,
     })
-}
-
-/// If there is no room, the other seeds are enough.
-fn add_seed(seeds: &mut Seeds, seed: Address) {
-    let _ = seeds.push(seed);
 }

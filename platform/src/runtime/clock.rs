@@ -10,6 +10,7 @@ use crate::api::TrueTime;
 use crate::api::clock::ClockState;
 use crate::clock::VM_CLOCK_PATH;
 use crate::clock::disruptions::Disruption;
+use crate::runtime::driver::with_slack;
 use crate::runtime::settings::ClockSettings;
 use crate::sys::logger::say;
 
@@ -43,20 +44,17 @@ impl ClockWatch {
 
     /// When [`run`](Self::run) is due.
     pub(crate) fn poll_timeout(&self) -> Instant {
-        self.next_read
+        with_slack(self.next_read)
     }
 
+    /// Passes a reading of the clock to the node, and logs a disruption. Call this before the node handles input.
     pub(crate) fn run<const N: usize>(&mut self, now: Instant, node: &mut Node<N>) {
+        self.time.refresh(node);
         if now >= self.next_read {
             self.time.update_node(node);
             let is_there = self.time.source().is_some();
             self.next_read = now + if is_there { INTERVAL } else { SEARCH_INTERVAL };
         }
-    }
-
-    /// Passes a reading of the clock to the node, and logs a disruption. Call this before the node handles input.
-    pub(crate) fn read<const N: usize>(&mut self, node: &mut Node<N>) {
-        self.time.refresh(node);
         let Some(disruption) = self.time.take_disruption() else { return };
         let (word, ms) = match disruption {
             Disruption::Migrated => ("migrated", 0),

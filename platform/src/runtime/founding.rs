@@ -41,6 +41,11 @@ impl<'s> Founding<'s> {
         }
     }
 
+    /// The value for the next start of the node.
+    pub(crate) const fn anew(&self) -> Self {
+        Self::new(self.settings)
+    }
+
     /// Whether the node is to found a council with the nodes of `--bootstrap-members`.
     pub(crate) fn seeks_founders<const N: usize>(&self, node: &Node<N>) -> bool {
         self.settings.bootstrap == Bootstrap::Members && !node.knows_council()

@@ -6,7 +6,6 @@ use midge::council::Constants;
 use midge::limits::{NAME_BYTES, TAGS_BYTES, VOTERS};
 use midge::{Address, Duration};
 
-use crate::api::server::Serve;
 use crate::clock::SEGMENT_PATHS;
 use crate::discovery::address::Target;
 use crate::discovery::dns::config::SERVERS;
@@ -75,9 +74,6 @@ pub(crate) struct ClockSettings {
 }
 
 pub(crate) struct ApiSettings {
-    /// [`serve_clients`](crate::runtime::serve_clients); `None`: there is no API. Call the function only through this pointer. A
-    /// direct call would link the code of all endpoints even into programs that have no API.
-    pub(crate) serve: Option<Serve>,
     /// `None`: there is no Unix socket.
     pub(crate) paths: Option<SocketPaths>,
     pub(crate) access: Access,
@@ -131,7 +127,6 @@ impl Settings {
             },
             clock: ClockSettings { segments: SEGMENT_PATHS, max_drift_ppm: 500, required: false },
             api: ApiSettings {
-                serve: None,
                 paths: api,
                 // Only the owner and the group may connect, because every client can stop the agent.
                 access: Access { mode: 0o660, group: None },

@@ -5,13 +5,11 @@ use core::fmt;
 use midge::ConfigError;
 use nix::errno::Errno;
 
-use crate::api::socket::NoSocket;
 use crate::discovery::advertise::NoChoice;
 use crate::runtime::udp::BindError;
 use crate::services::keys::file::KeyFileError;
 use crate::state::state_dir::Unusable;
-use crate::sys::os::Reason;
-use crate::sys::socket::SocketPath;
+use crate::sys::os::{self, Reason};
 
 #[derive(Debug)]
 pub(crate) enum StartError {
@@ -24,7 +22,6 @@ pub(crate) enum StartError {
     StateDir(&'static str, Unusable),
     /// The path of the key file, and why it cannot be used.
     Keys(&'static str, KeyFileError),
-    Api(SocketPath, NoSocket),
     Config(ConfigError),
 }
 
@@ -39,10 +36,13 @@ impl fmt::Display for StartError {
                 write!(f, "--key-file: {path}: ")?;
                 error.write(f, path)
             }
-            Self::Api(path, error) => error.write(f, path),
             Self::Config(error) => error.fmt(f),
         }
     }
+}
+
+pub(crate) fn fill_random(bytes: &mut [u8]) -> Result<(), StartError> {
+    os::fill_random(bytes).map_err(|error| StartError::System("get random numbers", error))
 }
 
 impl From<BindError> for StartError {

@@ -12,11 +12,10 @@ use nix::sys::socket::{
 };
 
 use crate::discovery::address::{DEFAULT_PORT, scope, with_scope};
-use crate::discovery::networks::Networks;
 use crate::runtime::send_limit::{Receiver, SendLimit};
-use crate::runtime::{NetworkSettings, Settings};
+use crate::runtime::{Settings, UDP};
 use crate::sys::os::{Reason, retry_while_taken};
-use crate::sys::poll::{Interest, Poll, Token};
+use crate::sys::poll::{Event, Interest, Poll};
 use crate::sys::socket::Socket;
 
 /// Space for a received datagram. It is one byte longer than the longest valid datagram, so that the node recognises
@@ -26,57 +25,36 @@ pub(crate) type Buffer = [u8; MTU_BYTES + 1];
 /// The least size of each buffer, bytes. Linux allows no more with its traditional `wmem_max` and `rmem_max`.
 const BUFFER_BYTES: usize = 416 * 1024;
 
-pub(crate) enum Received {
-    /// The sender and the length of the datagram.
-    Datagram(Address, usize),
-    /// The socket is empty, or has an error.
-    Nothing,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Sent {
-    /// The datagram was sent, or dropped and counted.
-    Done,
-    /// The buffer of the socket is full, so the datagram waits.
-    Full,
-}
-
-pub(crate) struct Udp<'s> {
+pub(crate) struct Udp {
     socket: Socket,
+    /// The address of the socket, whose port the system may have chosen.
+    pub(crate) bound: Address,
     /// Datagrams may be waiting in the socket.
     pub(crate) is_readable: bool,
-    token: Token,
     /// Whether the socket is IPv6.
     v6: bool,
     /// Set while the datagram in `outgoing` waits, because the buffer of the socket is full.
     held: Option<Transmit>,
     limit: SendLimit,
     pub(crate) outgoing: [u8; MTU_BYTES],
-    /// The networks that datagrams may come from.
-    pub(crate) allowed: &'s Networks,
     /// How many datagrams could not be sent. Possible reasons are a missing route, a firewall, a lack of memory, a
     /// receiver with another IP version, and the [`SendLimit`].
     pub(crate) send_dropped: u64,
 }
 
-impl<'s> Udp<'s> {
-    /// Binds the socket, by default to all addresses. Also returns the bound address, whose port the system may have
-    /// chosen.
+impl Udp {
+    /// Binds the socket, by default to all addresses.
     ///
     /// # Errors
     /// The address cannot be bound.
-    pub(crate) fn bind(
-        settings: &'s Settings,
-        poll: &Poll,
-        token: Token,
-    ) -> Result<(Self, Address), BindError> {
-        let NetworkSettings { bind: address, ref allowed, .. } = settings.network;
+    pub(crate) fn bind(settings: &Settings, poll: &Poll) -> Result<Self, BindError> {
+        let address = settings.network.bind;
         let wanted = address.unwrap_or(Address::v6([0; 16], DEFAULT_PORT));
         let kind = SockType::Datagram;
         let result =
             if address.is_none() { open_any(DEFAULT_PORT, kind) } else { open(wanted, kind) };
         let bound = result.and_then(|(socket, v6)| {
-            poll.add(&socket, token, Interest::Read)?;
+            poll.add(&socket, UDP, Interest::Read)?;
             let bound = local_address(&socket)?;
             Ok((socket, v6, bound))
         });
@@ -86,18 +64,16 @@ impl<'s> Udp<'s> {
         })?;
         enlarge_buffer(&socket, sockopt::SndBuf);
         enlarge_buffer(&socket, sockopt::RcvBuf);
-        let udp = Self {
+        Ok(Self {
             socket,
             is_readable: true,
-            token,
+            bound,
             v6,
             held: None,
             limit: SendLimit::NEW,
             outgoing: [0; MTU_BYTES],
-            allowed,
             send_dropped: 0,
-        };
-        Ok((udp, bound))
+        })
     }
 
     /// How many received datagrams the system has dropped because the buffer of the socket was full.
@@ -105,15 +81,16 @@ impl<'s> Udp<'s> {
         self.socket.dropped().into()
     }
 
-    /// Reads one datagram. After `Nothing`, the caller has to wait for the next event of the socket: an error may
-    /// persist, and reading again would keep the agent busy. Errors are not reported here. The node notices them
-    /// anyway: if no datagrams arrive, its probes fail.
-    pub(crate) fn receive(&mut self, buffer: &mut Buffer) -> Received {
-        let Ok((from, len)) = receive_from(&self.socket, buffer) else { return Received::Nothing };
+    /// Reads one datagram, if one may be waiting. After an error, only the next event makes this read again: the error
+    /// may persist, and would keep the agent busy. The node notices it anyway, because its probes fail.
+    pub(crate) fn receive<'b>(&mut self, buffer: &'b mut Buffer) -> Option<(Address, &'b [u8])> {
+        let received = self.is_readable.then(|| receive_from(&self.socket, buffer).ok()).flatten();
+        self.is_readable = received.is_some();
+        let (from, len) = received?;
         // Members know each other by addresses without a scope.
         let from = with_scope(from, 0);
         self.limit.note_received(from);
-        Received::Datagram(from, len)
+        Some((from, &buffer[..len]))
     }
 
     /// Whether a datagram waits because the buffer of the socket is full. Until that datagram is sent, the loop
@@ -136,45 +113,37 @@ impl<'s> Udp<'s> {
         node: &Node<N>,
         transmit: Transmit,
         poll: &Poll,
-    ) -> Sent {
+    ) {
         let receiver = Receiver::at(transmit.to, node, now);
         if !self.limit.allows(now, transmit.to, receiver, || self.socket.send_buffer()) {
             self.send_dropped += 1;
-            return Sent::Done;
-        }
-        let sent = self.try_send(transmit);
-        if sent == Sent::Full {
+        } else if !self.try_send(transmit) {
             self.held = Some(transmit);
             self.watch(poll, Interest::ReadWrite);
         }
-        sent
     }
 
-    /// Sends the waiting datagram, if the socket has room again.
-    pub(crate) fn resume(&mut self, poll: &Poll) {
-        let Some(transmit) = self.held else { return };
-        if self.try_send(transmit) == Sent::Done {
+    /// Notes that datagrams may have come, and sends the waiting one if the socket has room again.
+    pub(crate) fn handle_event(&mut self, event: &Event, poll: &Poll) {
+        self.is_readable |= event.is_readable() || event.is_error();
+        if self.held.is_some_and(|transmit| self.try_send(transmit)) {
             self.held = None;
             // With `ReadWrite`, the kernel would wake the loop after each datagram that it has sent.
             self.watch(poll, Interest::Read);
         }
     }
 
-    fn try_send(&mut self, transmit: Transmit) -> Sent {
-        let datagram = &self.outgoing[..transmit.len];
-        match send_to(&self.socket, datagram, transmit.to, self.v6) {
-            Ok(()) => Sent::Done,
-            Err(Errno::EAGAIN) => Sent::Full,
-            Err(_) => {
-                self.send_dropped += 1;
-                Sent::Done
-            }
-        }
+    /// Returns `false` if the datagram has to wait. After any other error, it is dropped.
+    fn try_send(&mut self, transmit: Transmit) -> bool {
+        let sent = send_to(&self.socket, &self.outgoing[..transmit.len], transmit.to, self.v6);
+        let waits = sent == Err(Errno::EAGAIN);
+        self.send_dropped += u64::from(sent.is_err() && !waits);
+        !waits
     }
 
     fn watch(&self, poll: &Poll, interest: Interest) {
         // This fails only for a descriptor that is not registered.
-        let _ = poll.modify(&self.socket, self.token, interest);
+        let _ = poll.modify(&self.socket, UDP, interest);
     }
 }
 

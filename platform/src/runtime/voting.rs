@@ -5,28 +5,16 @@ use midge::council::{NOBODY, Record};
 use midge::{Address, Instant, Node, NodeId, Validity};
 
 use crate::runtime::settings::Settings;
-use crate::runtime::{DISK, StartError, fill_random};
+use crate::runtime::{DISK, StartError};
 use crate::state::council_file::{CouncilFile, NewId, Owner, Trouble};
 use crate::state::state_dir::{self, Unusable};
 use crate::sys::helper;
 use crate::sys::logger::say;
 use crate::sys::poll::Poll;
 
-/// The id and the record with which a node starts.
-pub(crate) struct Identity {
-    pub(crate) id: u64,
-    pub(crate) record: Option<Record>,
-}
-
-impl Identity {
-    /// The addresses of the other voters in the record. The node has to find them before there can be a leader.
-    pub(crate) fn other_voters(&self) -> impl Iterator<Item = Address> {
-        self.record.iter().flat_map(|record| {
-            let others = record.state.configuration.voters().filter(|it| it.id != record.node);
-            others.map(|voter| voter.address)
-        })
-    }
-}
+/// The warning that a node exits with a vote that its council needs.
+pub(crate) const KEPT_VOTE: &str = "no other node has taken over the vote of this one. If nobody leads now, start this \
+                                    node again with its state directory, or run on another node: midge recover --plan";
 
 pub(crate) struct Voting {
     /// `None` without a state directory.
@@ -77,24 +65,19 @@ impl Voting {
         self.file.as_ref().filter(|_| !self.keeps_vote)?.voting_address()
     }
 
-    /// Who the node is when it starts at this address. Only the file counts: a node that returns before it had to
-    /// store anything has its vote again.
-    ///
-    /// # Errors
-    /// There are no random numbers.
-    pub(crate) fn begin(&mut self, address: Address) -> Result<Identity, StartError> {
-        let mut random = [0; 8];
-        fill_random(&mut random)?;
-        let id = NodeId::from_random(u64::from_le_bytes(random)).get();
+    /// The id and the record of the node when it starts at this address. Only the file counts: a node that returns
+    /// before it had to store anything has its vote again.
+    pub(crate) fn begin(&mut self, address: Address, random: u64) -> (u64, Option<Record>) {
+        let id = NodeId::from_random(random).get();
         (self.new_id, self.former_id) = (None, NOBODY);
         let Some((mut record, moved)) = self.file.as_mut().and_then(|it| it.begin(address)) else {
-            return Ok(Identity { id, record: None });
+            return (id, None);
         };
         let Some(why) = moved.filter(|_| !self.keeps_vote) else {
             if let Some(moved) = moved {
                 say(Level::Info, format_args!("addr={address} note=\"keeps its vote: {moved}\""));
             }
-            return Ok(Identity { id: record.node, record: Some(record) });
+            return (record.node, Some(record));
         };
         self.new_id = Some(why);
         let advice = if record.has_vote() {
@@ -106,12 +89,7 @@ impl Voting {
             ""
         };
         say(Level::Info, format_args!("addr={address} note=\"a new node id: {why}{advice}\""));
-        Ok(Identity { id, record: Some(record) })
-    }
-
-    /// Whether the record is kept on the disk.
-    pub(crate) const fn is_durable(&self) -> bool {
-        self.file.is_some()
+        (id, Some(record))
     }
 
     /// Whether a write has succeeded since the agent's start.
@@ -177,7 +155,7 @@ pub(crate) fn has_leader<const N: usize>(now: Instant, node: &Node<N>) -> bool {
 /// Logs what a node that exits could not hand over.
 pub(crate) fn log_departure<const N: usize>(node: &Node<N>) {
     if node.has_kept_vote() && node.is_leaving() {
-        say(Level::Warn, format_args!("vote=kept note=\"{}\"", crate::api::KEPT_VOTE));
+        say(Level::Warn, format_args!("vote=kept note=\"{KEPT_VOTE}\""));
     } else if node.has_kept_vote() {
         say(Level::Info, format_args!("vote=kept note=\"the cluster may need this node again\""));
     }

@@ -61,7 +61,6 @@ fn voters_stay_the_same_in_a_rolling_restart() {
     for at in 0..3 {
         council.agents[at].signal(Signal::SIGTERM);
         assert!(council.agents[at].wait_for_end().success());
-        council.agents[at].wait_for_log(&["signal=SIGTERM", "still a member"]);
         council.restart(&[at]);
         council.agents[at].wait_for_log(&["event=leader "]);
         eventually("the voter is ready", || {

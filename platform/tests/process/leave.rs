@@ -159,7 +159,7 @@ fn stops_at_once(leave: impl FnOnce(&Agent)) {
     assert_eq!(agent.wait_for_end().code(), Some(1), "{}", agent.log());
     assert!(!agent.log().contains("event=left"), "{}", agent.log());
     assert!(agent.log().matches("signal=SIGTERM").count() <= 1, "{}", agent.log());
-    agent.wait_for_log(&["stopped without leaving"]);
+    agent.wait_for_log(&["interrupted"]);
     assert!(!agent.api().exists());
 }
 

@@ -2,6 +2,7 @@
 
 mod error;
 mod options;
+mod process;
 mod values;
 
 use midge::config::{shortened, validate_name};
@@ -10,9 +11,10 @@ use nix::sys::utsname::uname;
 
 use super::options::Options;
 use super::{Failure, connection};
+use crate::api::memory::Memory;
 use crate::discovery::address::exclude_each_other;
 use crate::discovery::seeds::{Seeds, Source};
-use crate::runtime::{self, Bootstrap, CouncilSettings, Memory, Nobody, Settings};
+use crate::runtime::{Bootstrap, CouncilSettings, Settings};
 use crate::services::keys::{KEY_VARIABLE, KeyWords};
 use crate::sys::logger;
 use crate::sys::text::cut;
@@ -24,12 +26,15 @@ const KEY_WORDS: KeyWords =
 
 pub(super) fn run(options: &Options) -> Result<(), Failure> {
     let memory = Memory::take_static().ok_or(Failure::Failed)?;
-    let settings = read_settings(options, &mut memory.seeds)?;
+    let settings = read_settings(options, &mut memory.tables.seeds)?;
     logger::init(settings.log);
-    // The driver runs inside `prepared`. Moving it to a variable of its own would use more pages of the stack.
-    let mut prepared = runtime::prepare(&settings, memory, None::<Nobody>);
-    let driver = prepared.as_mut().map_err(|error| Failure::failed(format_args!("{error}")))?;
-    driver.run().map_err(|halt| Failure::failed(format_args!("{halt}")))
+    match process::run(&settings, memory) {
+        Ok(false) => Ok(()),
+        Ok(true) => Err(Failure::failed(format_args!(
+            "interrupted; the other nodes may see this one as failed"
+        ))),
+        Err(error) => Err(Failure::failed(format_args!("{error}"))),
+    }
 }
 
 /// This function is not inlined, so that its part of the stack is free again when the driver runs.
@@ -38,7 +43,6 @@ fn read_settings(options: &Options, seeds: &mut Seeds) -> Result<Settings, Failu
     let cluster = connection::cluster(options)?;
     let api = connection::api_paths(options, options.last("api"), cluster)?;
     let mut settings = Settings::new(cluster, Some(api), options.environment);
-    settings.api.serve = Some(runtime::serve_clients);
     options.apply(&mut settings, seeds)?;
     complete_settings(&mut settings, seeds).map_err(OptionError::print)?;
     // There is no option `--key`, so this is the value of the variable.
