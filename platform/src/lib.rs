@@ -109,10 +109,10 @@ use std::ffi::{c_char, c_int};
 
 pub use cli::manual;
 pub use embedded::{
-    Acquire, Agent, Answer, AnswerStream, Answers, BroadcastRequest, Broadcasting, Builder,
-    ClaimCall, ClaimResult, Event, EventStream, Events, Halted, Handler, Job, JobEnd, JobError,
-    Lease, Lock, LockError, LockRequest, Lost, Member, MemberAnswer, Message, MessageError,
-    SendRequest, Sending, Shutdown, StartError, Starting, TagError, Unanswered,
+    Agent, Answer, AnswerStream, Answers, BroadcastRequest, Builder, ClaimCall, ClaimResult, Event,
+    EventStream, Events, Halted, Handler, Job, JobEnd, JobError, Lease, Lock, LockError,
+    LockRequest, Lost, Member, MemberAnswer, Message, MessageError, SendRequest, Shutdown,
+    StartError, TagError, Unanswered,
 };
 use sys::os::{self, Strings};
 

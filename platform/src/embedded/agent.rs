@@ -1,11 +1,13 @@
 //! The handle of an agent.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use midge::message::Kind;
 
 use super::builder::Builder;
-use super::error::TagError;
+use super::error::{Halted, TagError};
 use super::events::Events;
 use super::handler::{self, Handler, Message, Unanswered};
 use super::job::Job;
@@ -13,8 +15,8 @@ use super::lease::Lease;
 use super::lock::LockRequest;
 use super::member::{Member, tag_text};
 use super::request::{BroadcastRequest, SendRequest};
-use super::shared::{Ending, Shared, TagChange};
-use super::shutdown::Shutdown;
+use super::shared::{Ending, Shared, State, TagChange};
+use super::waiting::{Waiting, block_on};
 
 /// A running agent: the same as `midge agent`, in a thread of this process.
 ///
@@ -28,13 +30,9 @@ use super::shutdown::Shutdown;
 /// After fork(2), the child process has no agent. In the child, all methods return at once, and change nothing.
 #[derive(Debug)]
 #[must_use = "the agent ends when it is dropped"]
-pub struct Agent(Arc<Shared>);
+pub struct Agent(pub(super) Arc<Shared>);
 
 impl Agent {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
-        Self(shared)
-    }
-
     /// Returns a builder for a new agent. `name` is the name of its node.
     pub fn builder(name: impl Into<String>) -> Builder {
         Builder::new(name.into())
@@ -196,5 +194,52 @@ impl Agent {
 impl Drop for Agent {
     fn drop(&mut self) {
         self.0.end(Ending::Terminate);
+    }
+}
+
+/// An agent that is ending. It ends even if the program does not wait for it. When [`wait`](Self::wait) or `.await` has
+/// returned, the port and the directories of the agent are free.
+#[derive(Debug)]
+#[must_use = "call `wait`, or `.await` it"]
+pub struct Shutdown {
+    shared: Arc<Shared>,
+    ending: Ending,
+    waiting: Waiting,
+}
+
+impl Shutdown {
+    pub(super) fn new(shared: &Arc<Shared>, ending: Ending) -> Self {
+        shared.end(ending);
+        Self { shared: Arc::clone(shared), ending, waiting: Waiting::default() }
+    }
+
+    /// Waits until the agent has ended. After fork(2), the child process has no agent, so this method returns at once
+    /// in the child.
+    ///
+    /// # Errors
+    /// - An error of the system or a panic has ended the agent.
+    /// - The program has called [`Agent::leave`] too late. The agent was already stopping after
+    ///   [`Agent::shutdown`], and has not left the cluster.
+    pub fn wait(self) -> Result<(), Halted> {
+        block_on(self)
+    }
+}
+
+/// The result for a program that wanted this ending; `None` until the agent has ended.
+fn result_for(wanted: Ending, state: &State) -> Option<Result<(), Halted>> {
+    let ended = state.ended.clone()?;
+    let failed_to_leave = wanted == Ending::Leave && !state.has_left;
+    Some(ended.and_then(|()| if failed_to_leave { Err(Halted(STOPPED.into())) } else { Ok(()) }))
+}
+
+const STOPPED: &str = "the agent has stopped without leaving: it had already been told to stop";
+
+impl Future for Shutdown {
+    type Output = Result<(), Halted>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let Self { shared, ending, waiting } = &mut *self;
+        let polled = waiting.poll(shared, context, |state| result_for(*ending, state));
+        polled.map(|ended| ended.unwrap_or(Ok(())))
     }
 }

@@ -1,7 +1,6 @@
 //! The options of an agent that runs inside a program. `midge agent` has the same options, with the same checks.
 
 use std::fmt;
-use std::future::IntoFuture;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +9,8 @@ use super::agent::Agent;
 use super::claim_store::{ClaimCall, ClaimResult, Function};
 use super::error::StartError;
 use super::member::tag_text;
-use super::starting::Starting;
+use super::thread;
+use super::waiting::{Pending, block_on};
 use crate::cli::{ON, OPTIONS, Value, check_agent, check_api, check_cluster};
 use crate::discovery::seeds::Seeds;
 use crate::runtime::{Bootstrap, Settings};
@@ -281,16 +281,23 @@ impl Builder {
     /// [`StartError`]: an option is wrong, or the port or a directory cannot be used. Nothing of the agent remains, so
     /// the program can start another one.
     pub fn start(self) -> Result<Agent, StartError> {
-        self.into_future().wait()
+        block_on(self)
     }
 }
 
+/// If the future is dropped before the agent has started, the agent ends.
 impl IntoFuture for Builder {
     type Output = Result<Agent, StartError>;
-    type IntoFuture = Starting;
+    type IntoFuture = Pending<Self::Output>;
 
-    fn into_future(self) -> Starting {
-        Starting::new(self.0)
+    fn into_future(self) -> Self::IntoFuture {
+        let started = thread::start(self.0).map(Agent);
+        Box::pin(async move {
+            let agent = started?;
+            // In a forked child, there is nothing to wait for.
+            agent.0.until(|state| state.started.clone()).await.unwrap_or(Ok(()))?;
+            Ok(agent)
+        })
     }
 }
 

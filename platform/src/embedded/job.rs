@@ -1,6 +1,5 @@
 //! A job that runs while this node leads.
 
-use std::future::Future;
 use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -15,7 +14,7 @@ use log::Level;
 use super::error::JobError;
 use super::lease::{Lease, leader_token};
 use super::shared::{Shared, State};
-use super::waiting::Waiting;
+use super::waiting::{Waiting, block_on};
 use crate::sys::logger::say;
 use crate::sys::os;
 
@@ -175,7 +174,7 @@ pub struct JobEnd(Arc<Inner>, Waiting);
 impl JobEnd {
     /// Waits until the last run has ended and the function of the job has been dropped.
     pub fn wait(self) {
-        self.0.shared.wait(None, |_| self.0.find_end());
+        block_on(self);
     }
 }
 

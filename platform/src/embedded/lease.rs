@@ -1,10 +1,12 @@
-//! The leadership of this node.
+//! The leadership of this node, and the loss of a leadership or a lock.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use super::lost::Lost;
 use super::shared::{Holding, Shared, State};
+use super::waiting::Waiting;
 
 /// How long [`Lease::now`] waits until the agent's loop has said for the first time whether this node leads. The loop
 /// usually answers in less than a millisecond.
@@ -77,4 +79,47 @@ impl Lease {
 pub(super) fn leader_token(state: &State) -> Option<u64> {
     let token = state.lease.held.token;
     (state.time_left(Holding::Leadership(token)) > Duration::ZERO).then_some(token)
+}
+
+/// A future that completes when a leadership or a lock is lost. Code that is not async calls [`wait`](Self::wait)
+/// instead of `.await`.
+#[derive(Clone, Debug)]
+#[must_use = "call `wait`, or `.await` it"]
+pub struct Lost {
+    shared: Arc<Shared>,
+    holding: Holding,
+    waiting: Waiting,
+}
+
+impl Lost {
+    pub(super) fn new(shared: &Arc<Shared>, holding: Holding) -> Self {
+        Self { shared: Arc::clone(shared), holding, waiting: Waiting::default() }
+    }
+
+    /// Returns `true` as soon as the leadership or the lock is lost, or `false` after `time`.
+    #[must_use = "`true` means that the leadership or the lock is lost"]
+    pub fn wait(self, time: Duration) -> bool {
+        let Self { shared, holding, .. } = self;
+        // There is no deadline if `time` is longer than the clock can count.
+        let deadline = Instant::now().checked_add(time);
+        loop {
+            let (now, left) = (Instant::now(), shared.time_left(holding));
+            if left.is_zero() || deadline.is_some_and(|deadline| now >= deadline) {
+                return left.is_zero();
+            }
+            // The thread also wakes by itself when the time is over, because the loop may hang.
+            let end = deadline.map_or(now + left, |deadline| deadline.min(now + left));
+            shared.wait(Some(end), |state| state.time_left(holding).is_zero().then_some(()));
+        }
+    }
+}
+
+impl Future for Lost {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        let Self { shared, holding, waiting } = &mut *self;
+        let is_lost = |state: &mut State| state.time_left(*holding).is_zero().then_some(());
+        waiting.poll(shared, context, is_lost).map(|_| ())
+    }
 }

@@ -1,15 +1,12 @@
 //! Locks that the program takes through its embedded agent.
 
-use std::future::{Future, IntoFuture};
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::error::LockError;
-use super::lost::Lost;
+use super::lease::Lost;
 use super::shared::{Holding, LockState, Shared, State};
-use super::waiting::Waiting;
+use super::waiting::{Pending, block_on};
 
 const LONGEST_WAIT: Duration = Duration::from_secs(365 * 24 * 3_600);
 
@@ -37,14 +34,12 @@ impl LockRequest {
     /// # Errors
     /// See [`LockError`].
     pub fn wait(self, time: Duration) -> Result<Lock, LockError> {
-        let mut acquire = self.within(time);
-        let Some(entry) = &acquire.0 else { return Err(LockError::Ended) };
-        let result = entry.shared.wait(None, |state| entry.result(state));
-        acquire.finish(result)
+        block_on(self.within(time))
     }
 
     /// Like [`wait`](Self::wait), but for `.await`. Without this call, `.await` waits for a year at most.
-    pub fn within(self, time: Duration) -> Acquire {
+    /// Dropping the future ends the request.
+    pub fn within(self, time: Duration) -> Pending<Result<Lock, LockError>> {
         let wait = midge::Duration::from_micros(time.min(LONGEST_WAIT).as_micros() as u64);
         let Self { shared, name, slots } = self;
         let mut number = 0;
@@ -53,39 +48,21 @@ impl LockRequest {
             drop(state);
             shared.wake_loop();
         }
-        Acquire(Some(Entry { shared, number }), Waiting::default())
+        let entry = Entry { shared, number };
+        Box::pin(async move {
+            let token =
+                entry.shared.until(|state| entry.result(state)).await.ok_or(LockError::Ended)??;
+            Ok(Lock { entry, token })
+        })
     }
 }
 
 impl IntoFuture for LockRequest {
     type Output = Result<Lock, LockError>;
-    type IntoFuture = Acquire;
+    type IntoFuture = Pending<Self::Output>;
 
-    fn into_future(self) -> Acquire {
+    fn into_future(self) -> Self::IntoFuture {
         self.within(LONGEST_WAIT)
-    }
-}
-
-/// A future that waits for a lock. Dropping the future ends the request.
-#[derive(Debug)]
-#[must_use = "await it"]
-pub struct Acquire(Option<Entry>, Waiting);
-
-impl Acquire {
-    fn finish(&mut self, result: Option<Result<u64, LockError>>) -> Result<Lock, LockError> {
-        let token = result.unwrap_or(Err(LockError::Ended))?;
-        self.0.take().map(|entry| Lock { entry, token }).ok_or(LockError::Ended)
-    }
-}
-
-impl Future for Acquire {
-    type Output = Result<Lock, LockError>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self(entry, waiting) = &mut *self;
-        let Some(entry) = entry else { return Poll::Ready(Err(LockError::Ended)) };
-        let polled = waiting.poll(&entry.shared, context, |state| entry.result(state));
-        polled.map(|result| self.finish(result))
     }
 }
 

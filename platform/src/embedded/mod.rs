@@ -23,33 +23,24 @@ mod lease;
 mod lock;
 mod loop_messages;
 mod loop_side;
-mod lost;
 mod member;
 mod numbered;
 mod request;
 mod shared;
-mod shutdown;
-mod starting;
 mod thread;
 mod waiting;
 
-pub use agent::Agent;
+pub use agent::{Agent, Shutdown};
 pub use builder::Builder;
 pub use claim_store::{ClaimCall, ClaimResult};
 pub use error::{Halted, JobError, LockError, MessageError, StartError, TagError};
 pub use events::{EventStream, Events};
 pub use handler::{Handler, Message, Unanswered};
 pub use job::{Job, JobEnd};
-pub use lease::Lease;
-pub use lock::{Acquire, Lock, LockRequest};
-pub use lost::Lost;
+pub use lease::{Lease, Lost};
+pub use lock::{Lock, LockRequest};
 pub use member::{Event, Member};
-pub use request::{
-    Answer, AnswerStream, Answers, BroadcastRequest, Broadcasting, MemberAnswer, SendRequest,
-    Sending,
-};
-pub use shutdown::Shutdown;
-pub use starting::Starting;
+pub use request::{Answer, AnswerStream, Answers, BroadcastRequest, MemberAnswer, SendRequest};
 
 #[cfg(test)]
 mod tests;

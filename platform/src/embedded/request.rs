@@ -1,10 +1,9 @@
 //! Messages that the program sends.
 
 use std::collections::VecDeque;
-use std::future::{Future, IntoFuture, poll_fn};
+use std::future::poll_fn;
 use std::mem;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -12,7 +11,7 @@ use std::time::Duration;
 use super::error::MessageError;
 use super::member::tag_text;
 use super::shared::{Shared, State};
-use super::waiting::Waiting;
+use super::waiting::{Pending, Waiting, block_on};
 
 /// How long a request waits for answers by default.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -92,33 +91,20 @@ impl SendRequest {
     /// # Errors
     /// See [`MessageError`].
     pub fn wait(self) -> Result<Answer, MessageError> {
-        let entry = Entry::new(self.shared, self.wanted);
-        let taken = entry.shared.wait(None, |state| entry.take(state));
-        taken.unwrap_or(Err(MessageError::Ended))
+        block_on(self)
     }
 }
 
+/// If the future is dropped, the leader can still get the message.
 impl IntoFuture for SendRequest {
     type Output = Result<Answer, MessageError>;
-    type IntoFuture = Sending;
+    type IntoFuture = Pending<Self::Output>;
 
-    fn into_future(self) -> Sending {
-        Sending(Entry::new(self.shared, self.wanted), Waiting::default())
-    }
-}
-
-/// A future with the answer of the leader. If the future is dropped, the leader can still get the message.
-#[derive(Debug)]
-#[must_use = "await it"]
-pub struct Sending(Entry, Waiting);
-
-impl Future for Sending {
-    type Output = Result<Answer, MessageError>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self(entry, waiting) = &mut *self;
-        let polled = waiting.poll(&entry.shared, context, |state| entry.take(state));
-        polled.map(|taken| taken.unwrap_or(Err(MessageError::Ended)))
+    fn into_future(self) -> Self::IntoFuture {
+        let entry = Entry::new(self.shared, self.wanted);
+        Box::pin(async move {
+            entry.shared.until(|state| entry.take(state)).await.ok_or(MessageError::Ended)?
+        })
     }
 }
 
@@ -168,36 +154,19 @@ impl BroadcastRequest {
     /// # Errors
     /// After an error, no member gets the message. See [`MessageError`].
     pub fn wait(self) -> Result<Answers, MessageError> {
-        let entry = Entry::new(self.shared, self.wanted);
-        let begun = entry.shared.wait(None, |state| entry.begin(state));
-        begun.unwrap_or(Err(MessageError::Ended)).map(|()| Answers(entry))
+        block_on(self).map(|stream| stream.0)
     }
 }
 
+/// If the future is dropped, some members can still get the message.
 impl IntoFuture for BroadcastRequest {
     type Output = Result<AnswerStream, MessageError>;
-    type IntoFuture = Broadcasting;
+    type IntoFuture = Pending<Self::Output>;
 
-    fn into_future(self) -> Broadcasting {
-        Broadcasting(Some(Entry::new(self.shared, self.wanted)), Waiting::default())
-    }
-}
-
-/// A future with the answers of the members. If the future is dropped, some members can still get the message.
-#[derive(Debug)]
-#[must_use = "await it"]
-pub struct Broadcasting(Option<Entry>, Waiting);
-
-impl Future for Broadcasting {
-    type Output = Result<AnswerStream, MessageError>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self(entry, waiting) = &mut *self;
-        let Some(entry) = entry else { return Poll::Ready(Err(MessageError::Ended)) };
-        let polled = waiting.poll(&entry.shared, context, |state| entry.begin(state));
-        polled.map(|begun| {
-            begun.unwrap_or(Err(MessageError::Ended))?;
-            let entry = self.0.take().ok_or(MessageError::Ended)?;
+    fn into_future(self) -> Self::IntoFuture {
+        let entry = Entry::new(self.shared, self.wanted);
+        Box::pin(async move {
+            entry.shared.until(|state| entry.begin(state)).await.ok_or(MessageError::Ended)??;
             Ok(Answers(entry).stream())
         })
     }
@@ -277,7 +246,7 @@ impl futures_core::Stream for AnswerStream {
     type Item = MemberAnswer;
 
     fn poll_next(
-        mut self: Pin<&mut Self>,
+        mut self: std::pin::Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<MemberAnswer>> {
         let Self(answers, waiting) = &mut *self;

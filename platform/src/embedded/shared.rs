@@ -1,9 +1,10 @@
 //! The state that a program shares with the loop of its embedded agent.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::process;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
@@ -16,6 +17,7 @@ use super::handler::{Answerer, Reacted};
 use super::member::{Event, Member};
 use super::numbered::Numbered;
 use super::request::Call;
+use super::waiting::{Waiting, block_until};
 use crate::clock::monotonic::now_and_slept;
 use crate::services::locks::Ticket;
 use crate::services::tags::Holds;
@@ -142,7 +144,7 @@ pub(super) struct State {
     pub(super) events: VecDeque<Event>,
     /// The number of the next event.
     pub(super) next_event: u64,
-    /// The wakers of the futures that wait for a change: see [`Waiting`](super::waiting::Waiting).
+    /// The wakers of the futures that wait for a change: see [`Waiting`].
     pub(super) wakers: Numbered<Waker>,
 }
 
@@ -193,7 +195,6 @@ pub(super) struct Shared {
     /// Wakes the loop.
     waker: EventFd,
     state: Mutex<State>,
-    has_changed: Condvar,
 }
 
 impl Shared {
@@ -232,7 +233,6 @@ impl Shared {
                 next_event: 0,
                 wakers: Numbered::new(),
             }),
-            has_changed: Condvar::new(),
         })
     }
 
@@ -277,49 +277,24 @@ impl Shared {
     pub(super) fn announce(&self, mut state: MutexGuard<'_, State>) {
         let wakers = state.wakers.take_all();
         drop(state);
-        self.has_changed.notify_all();
         wakers.for_each(Waker::wake);
     }
 
-    /// Waits until `find` returns a value, and returns this value. `None` after the deadline, and in a forked child.
-    pub(super) fn wait<T>(
-        &self,
-        deadline: Option<Instant>,
+    /// Waits until `find` returns a value, and returns this value. `None` in a forked child.
+    pub(super) async fn until<T>(
+        self: &Arc<Self>,
         mut find: impl FnMut(&mut State) -> Option<T>,
     ) -> Option<T> {
-        let mut state = self.state()?;
-        loop {
-            if let Some(found) = find(&mut state) {
-                return Some(found);
-            }
-            state =
-                match deadline.map(|deadline| deadline.saturating_duration_since(Instant::now())) {
-                    None => self.has_changed.wait(state).unwrap_or_else(PoisonError::into_inner),
-                    Some(Duration::ZERO) => return None,
-                    Some(left) => {
-                        let waited = self.has_changed.wait_timeout(state, left);
-                        waited.unwrap_or_else(PoisonError::into_inner).0
-                    }
-                };
-        }
+        let mut waiting = Waiting::default();
+        poll_fn(|context| waiting.poll(self, context, &mut find)).await
     }
 
-    /// Waits until `left` returns zero, but no longer than `time`. Returns whether `left` is still above zero.
-    pub(super) fn wait_while(&self, time: Duration, left: impl Fn(&State) -> Duration) -> bool {
-        // There is no deadline if `time` is longer than the clock can count.
-        let deadline = Instant::now().checked_add(time);
-        loop {
-            let now = Instant::now();
-            let remaining = self.state().map_or(Duration::ZERO, |state| left(&state));
-            if remaining.is_zero() || deadline.is_some_and(|deadline| now >= deadline) {
-                return !remaining.is_zero();
-            }
-            // At `end`, `left` is zero unless the loop has renewed the lease. A renewal does not wake this thread, so
-            // the thread checks `left` again at `end`.
-            let end = now + remaining;
-            self.wait(Some(deadline.map_or(end, |deadline| deadline.min(end))), |state| {
-                left(state).is_zero().then_some(())
-            });
-        }
+    /// Like [`until`](Self::until), but blocks the thread. Also `None` after the deadline.
+    pub(super) fn wait<T>(
+        self: &Arc<Self>,
+        deadline: Option<Instant>,
+        find: impl FnMut(&mut State) -> Option<T>,
+    ) -> Option<T> {
+        block_until(deadline, self.until(find)).flatten()
     }
 }

@@ -1,27 +1,23 @@
 //! Tests of the internals of the embedded agent. Those of its public interface are in `platform/tests/embedded`.
 
 use std::collections::BTreeSet;
-use std::future::{Future, IntoFuture};
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Weak, mpsc};
 use std::task::{Context, Wake, Waker};
 use std::thread;
 use std::time::Duration;
 
-use midge::message::Kind;
 use nix::sys::signal::{SigSet, Signal};
 
-use super::builder::Builder;
+use super::agent::Shutdown;
 use super::events::Events;
-use super::handler;
 use super::job::Job;
+use super::lease::Lost;
 use super::lock::LockRequest;
 use super::loop_side::LoopSide;
-use super::lost::Lost;
 use super::member::Event;
 use super::request::{BroadcastRequest, SendRequest};
 use super::shared::{Certainty, Ending, Holding, KEPT_EVENTS, Shared};
-use super::shutdown::Shutdown;
 use super::thread::{Pages, leave_signals_to_the_program};
 use crate::api::memory::Memory;
 use crate::api::tests::Cluster;
@@ -59,7 +55,6 @@ fn builder_has_all_options_except_commands_and_log() {
         "publish-every",
     ];
     assert!(missing.iter().eq(&left_out), "{missing:?}");
-    let _ = Builder::new("a".into());
 }
 
 #[test]
@@ -137,25 +132,6 @@ fn job_that_has_ended_with_its_lease_runs_again_in_the_same_leadership() {
     // The second run has ended before its lease, so no other run follows.
     assert!(ran.recv_timeout(Duration::from_millis(300)).is_err(), "no other run");
     job.cancel().wait();
-}
-
-#[test]
-fn setting_a_handler_waits_until_the_loop_knows_of_it() {
-    let shared = Arc::new(Shared::new().unwrap());
-    let of_thread = Arc::clone(&shared);
-    let set = move || handler::set(&of_thread, Kind::Send, Arc::new(|_| Ok(Vec::new())));
-    let setting = thread::spawn(set);
-    while !shared.lock().handlers[Kind::Send as usize].is_set() {
-        thread::sleep(Duration::from_millis(1));
-    }
-    thread::sleep(Duration::from_millis(200));
-    assert!(!setting.is_finished());
-    let mut state = shared.lock();
-    assert!(state.handlers[Kind::Send as usize].note_known());
-    shared.announce(state);
-    setting.join().unwrap();
-    shared.lock().ended = Some(Ok(()));
-    shared.announce(shared.lock());
 }
 
 /// A task of an async runtime. When the last waker of the task is dropped, the task is dropped, too, and with it the

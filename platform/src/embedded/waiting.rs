@@ -1,10 +1,47 @@
-//! Futures that wait for a change of the shared state.
+//! Waits for a change of the shared state. Each wait is a future, and a thread that is not async blocks on it.
 
 use std::mem;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+use std::time::Instant;
 
 use super::shared::{Shared, State};
+
+/// The future of a request.
+pub(super) type Pending<T> = Pin<Box<dyn Future<Output = T> + Send + Sync>>;
+
+pub(super) fn block_on<F: IntoFuture>(future: F) -> F::Output {
+    block_until(None, future.into_future()).expect("there is no deadline")
+}
+
+pub(super) fn block_until<T>(
+    deadline: Option<Instant>,
+    future: impl Future<Output = T>,
+) -> Option<T> {
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    let mut future = pin!(future);
+    loop {
+        if let Poll::Ready(value) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            return Some(value);
+        }
+        match deadline {
+            Some(deadline) => {
+                thread::park_timeout(deadline.checked_duration_since(Instant::now())?)
+            }
+            None => thread::park(),
+        }
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
 
 /// The place of a future in [`State::wakers`]. When the future is dropped, its waker is removed, because a waker can
 /// keep a whole task in memory.
@@ -18,7 +55,7 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    /// Like [`Shared::wait`] without a deadline, but for a future.
+    /// One step of [`Shared::until`].
     pub(super) fn poll<T>(
         &mut self,
         shared: &Arc<Shared>,
