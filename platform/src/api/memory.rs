@@ -20,7 +20,7 @@ pub(crate) struct Memory {
 impl Memory {
     /// The memory of a new agent. All bytes of this value have to be zero, because agents use zeroed pages instead.
     /// A constant of this size would add seconds to each build.
-    #[cfg(test)]
+    #[cfg_attr(not(test), expect(dead_code, reason = "a test compares it with zeroed pages"))]
     pub(crate) const fn empty() -> Self {
         Self {
             node: Node::EMPTY,

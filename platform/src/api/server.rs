@@ -99,7 +99,9 @@ impl<'m> ApiServer<'m> {
         if news.general || has_events {
             self.server.wake_topic(Topic::Feed);
         }
-        while news.locks && let Some(slot) = services.locks.poll_waiter() {
+        while news.locks
+            && let Some(slot) = services.locks.poll_waiter()
+        {
             self.server.wake_slot(slot);
         }
         self.has_work |= has_events || news != Default::default();

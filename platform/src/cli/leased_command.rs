@@ -13,7 +13,6 @@ use nix::sys::signal::SigSet;
 use super::options::{Options, Value};
 use super::response::Broken;
 use super::{Failure, client, connection};
-use crate::api::memory::Memory;
 use crate::programs::child::reap_inherited;
 use crate::programs::job::{
     Answer, Certificate, Command, InputPosition, Lease, Loss, Outcome, Silence, Wish, Wrapper,

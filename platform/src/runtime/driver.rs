@@ -104,7 +104,10 @@ impl<'s> Driver<'s> {
             is_process.then(|| Signals::new(&poll, SIGNALS)).transpose().map_err(system)?;
         // If another agent has the port, this agent ends here, before it uses the state directory or the API socket.
         let udp = Udp::bind(settings, &poll)?;
-        let open = |path| StateDir::open(path, settings.member.cluster, start_helper).map_err(|why| StartError::StateDir(path, why));
+        let open = |path| {
+            StateDir::open(path, settings.member.cluster, start_helper)
+                .map_err(|why| StartError::StateDir(path, why))
+        };
         let state = settings.state_dir.map(open).transpose()?;
         let voting = Voting::open(settings, state.as_ref().map(StateDir::parts), start_helper)?;
         // A core dump would contain the key. A program that embeds the agent may want core dumps all the same.

@@ -41,7 +41,6 @@ pub(crate) struct Tables {
     pub(crate) events: Events,
 }
 
-#[cfg(test)]
 impl Tables {
     /// All bytes of this value have to be zero, because agents use zeroed pages instead.
     pub(crate) const fn empty() -> Self {

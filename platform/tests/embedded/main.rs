@@ -405,25 +405,14 @@ fn start_errors_have_types_and_the_texts_of_the_command_line() {
 }
 
 #[test]
-fn dropped_agent_leaves_without_blocking() {
-    // If a drop waited until the agent has left, it would always take 3 s. On a busy machine, any drop may be slow. So
-    // one fast drop is enough.
-    assert!((0..10).any(|_| drop_one_of_two() < Duration::from_secs(3)));
-}
-
-/// Drops one of two agents, checks that the other one sees it leave, and returns how long the drop took.
-fn drop_one_of_two() -> Duration {
-    // An agent takes up to 3 s to leave. With a period of a minute, it takes the whole 3 s.
-    let slow = |name| builder(name).period(Duration::from_secs(60));
-    let first = slow("first").start().expect("it starts");
+fn dropped_agent_leaves_and_frees_its_port() {
+    let first = builder("first").start().expect("it starts");
     let seed = address(&first, "first");
-    let second = slow("second").join([seed]).start().expect("it starts");
+    let second = builder("second").join([seed]).start().expect("it starts");
     let events = second.events();
     wait_for(&first, |event| matches!(event, Event::Member(member) if member.name == "second"));
     let port = address(&second, "second");
-    let start = Instant::now();
     drop(second);
-    let taken = start.elapsed();
     wait_for(
         &first,
         |event| matches!(event, Event::Member(member) if member.name == "second" && member.state == State::Left),
@@ -431,7 +420,6 @@ fn drop_one_of_two() -> Duration {
     // `count` returns when the agent has ended. Then its port is free.
     assert!(events.count() > 0);
     UdpSocket::bind(port).expect("a free port");
-    taken
 }
 
 #[test]

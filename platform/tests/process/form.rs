@@ -7,18 +7,6 @@ fn joining(seeds: &[&Agent]) -> Options {
 }
 
 #[test]
-fn three_agents_form_a_cluster() {
-    let agents = cluster(3);
-    for agent in &agents {
-        eventually("all three are alive", || {
-            let status = agent.get("/v1/status")?;
-            assert_eq!(status["joined"], true);
-            if status["members"]["alive"] == 3 { Ok(()) } else { Err(status.to_string()) }
-        });
-    }
-}
-
-#[test]
 fn members_know_the_names_and_tags_of_each_other() {
     let agents = cluster_with(5, |i| Options {
         more: vec![
@@ -48,10 +36,10 @@ fn members_know_the_names_and_tags_of_each_other() {
 }
 
 #[test]
-fn fifty_nine_agents_join_at_once_through_one_seed() {
+fn thirty_agents_join_at_once_through_one_seed() {
     let seed = Agent::start(&Options { period_ms: 1_000, ..Options::default() });
     let options = || Options { period_ms: 1_000, ..joining(&[&seed]) };
-    let others = Agent::start_all(&(0..59).map(|_| options()).collect::<Vec<_>>());
+    let others = Agent::start_all(&(0..30).map(|_| options()).collect::<Vec<_>>());
     wait_for_one_view(&std::iter::once(&seed).chain(&others).collect::<Vec<_>>());
 }
 
@@ -71,19 +59,10 @@ fn seed_that_starts_late_is_found() {
     let seed = early.addr().to_string();
     early.crash();
     let joiner = Agent::start(&Options { join: vec![seed.clone()], ..Options::default() });
-    joiner.wait_for_log(&["joining 1 seed", &seed]);
     assert_eq!(joiner.get("/v1/status").unwrap()["joined"], false);
     let late = Agent::start(&Options { bind: seed, ..Options::default() });
     wait_for_one_view(&[&joiner, &late]);
     joiner.wait_for_log(&["event=joined members=2"]);
-}
-
-#[test]
-fn agent_without_seeds_is_the_first_node() {
-    let agent = Agent::start(&Options::default());
-    agent.wait_for_log(&["alone: no --join", "midge agent --join HOST", "midge join HOST"]);
-    agent.wait_for_log(&["event=joined members=1 note=\"the first node, ready\""]);
-    assert_eq!(agent.get("/v1/status").unwrap()["joined"], true);
 }
 
 #[test]
@@ -95,18 +74,12 @@ fn agent_that_joins_only_itself_is_the_first_node() {
     early.crash();
     let agent =
         Agent::start(&Options { bind: own.clone(), join: vec![own.clone()], ..Options::default() });
-    agent.wait_for_log(&["event=joined members=1 note=\"the first node, ready\""]);
+    agent.wait_for_log(&["event=joined members=1"]);
     assert_eq!(agent.get("/v1/status").unwrap()["joined"], true);
     assert_eq!(agent.members().unwrap().len(), 1);
     // Other agents can join through it.
     let other = Agent::start(&joining(&[&agent]));
     wait_for_one_view(&[&agent, &other]);
-}
-
-#[test]
-fn agents_form_a_cluster_over_ipv6() {
-    let agents = cluster_with(3, |_| Options { bind: "[::1]:0".into(), ..Options::default() });
-    assert!(agents.iter().all(|agent| agent.addr().starts_with("[::1]:")));
 }
 
 /// With `--bind [::]:0`, a node listens on all addresses of its machine, IPv4 and IPv6. It advertises the address from

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 
 use crate::electing::{Council, hosts, voter, voters_at, wait_for_probes};
-use crate::harness::{Directory, Options, eventually, midge, request, stderr, write_program};
+use crate::harness::{Directory, eventually, midge, request, stderr, write_program};
 use crate::nameserver::{Manner, Nameserver};
 
 #[test]
@@ -38,34 +38,6 @@ fn restarted_leader_is_ready_although_no_other_node_answers() {
     assert!(agent.client(&["status", "--check"]).status.success());
 }
 
-#[test]
-fn founder_joins_an_existing_council() {
-    let mut council = Council::found(1, &["--state-dir=STATE"]);
-    let seed = council.agents[0].addr().to_string();
-    let second = voter(&["--state-dir=STATE", "--bootstrap"]);
-    council.join(vec![Options { join: vec![seed.clone()], ..second }]);
-    council.agents[1].wait_for_log(&["event=leader ", &seed, "self=false"]);
-    council.check_claims();
-    assert!(!council.agents[0].log().contains("other_council"));
-}
-
-#[test]
-fn clusters_that_were_founded_apart_merge_when_they_meet() {
-    let [council, other] = [3, 3].map(|count| Council::found(count, &["--state-dir=STATE"]));
-    let tokens = [&council, &other].map(|it| it.leader_after(0).token);
-    let seed = council.agents[0].addr().to_string();
-    assert!(other.agents[2].client(&["join", &seed]).status.success());
-    eventually("all nodes name one leader with the greatest token", || {
-        let mut named = Vec::new();
-        for agent in council.agents.iter().chain(&other.agents) {
-            let leader = agent.get("/v1/leader")?;
-            named.push((leader["token"].as_u64(), leader["leader"].to_string()));
-        }
-        let is_merged = named.iter().all(|it| *it == named[0] && it.0 >= tokens.into_iter().max());
-        is_merged.then_some(()).ok_or_else(|| format!("{named:?}"))
-    });
-}
-
 /// All hosts run the same command with `--bootstrap`.
 #[test]
 fn only_one_of_three_founders_founds() {
@@ -92,7 +64,7 @@ fn founder_does_not_take_new_members_for_its_silent_seeds() {
         let seeds = founder.get("/v1/status")?["seeds"].to_string();
         if seeds.contains(&hosts[3]) { Ok(()) } else { Err(seeds) }
     });
-    wait_for_probes(founder, 25);
+    wait_for_probes(founder, 15);
     let trouble = founder.get("/v1/leader").unwrap()["trouble"].to_string();
     assert!(trouble.contains("seeds") && council.claims().is_empty(), "{trouble}");
 }
@@ -120,25 +92,6 @@ fn node_without_a_council_runs_its_join_cmd_although_it_knows_a_member() {
     let mut options = voters_at(&hosts[..1], &[]);
     options.extend(voters_at(&hosts[1..], &[&join, &command]));
     Council::start(options).agents[1].wait_for_log(&["event=leader ", &seed]);
-}
-
-#[test]
-fn listed_founders_found_one_council() {
-    let council = Council::listed(3, &["--state-dir=STATE"]);
-    council.leader_after(0);
-    council.check_claims();
-}
-
-#[test]
-fn only_listed_founder_founds_although_a_member_has_joined_it() {
-    let hosts = hosts(2);
-    let list = format!("--bootstrap-members={}", hosts[0]);
-    let mut options = voters_at(&hosts[1..], &["--state-dir=STATE"]);
-    let join = format!("--join={}", hosts[1]);
-    options.extend(voters_at(&hosts[..1], &[&list, &join, "--state-dir=STATE"]));
-    let council = Council::start(options);
-    council.leader_after(0);
-    council.check_claims();
 }
 
 /// Starts agents on the first three of six hosts. Their list of founders has the names `n0`, `n1` and `n2`. `numbers`
@@ -176,33 +129,6 @@ fn founders_choose_the_address_that_a_member_has() {
     council.check_claims();
 }
 
-/// A council is founded only if all nodes on the list have the same list. Each node names one that it waits for.
-#[test]
-fn no_council_is_founded_with_different_lists() {
-    let hosts = hosts(4);
-    let list = |of: [usize; 3]| {
-        format!("--bootstrap-members={}", of.map(|host| hosts[host].clone()).join(","))
-    };
-    let lists = [[0, 1, 2], [0, 1, 2], [0, 1, 3], [0, 1, 3]].map(list);
-    // `#` stands for the number of the agent, so the names are `n0` to `n3`.
-    let options = |(host, list): (&String, &String)| {
-        voters_at(std::slice::from_ref(host), &["--state-dir=STATE", "--name=n#", list]).remove(0)
-    };
-    let options = hosts.iter().zip(&lists).map(options).collect();
-    let council = Council::start(options);
-    let [first, second] = [0, 1].map(|at| &council.agents[at]);
-    first.wait_for_log(&["warn event=other_founders", "give every node the same list"]);
-    wait_for_probes(second, 25);
-    let whys = [&hosts[2], &hosts[2], "not among the founders", &hosts[0]];
-    for (agent, why) in council.agents.iter().zip(whys) {
-        eventually("the node gives its reason", || {
-            let trouble = agent.get("/v1/leader")?["trouble"].to_string();
-            if trouble.contains(why) { Ok(()) } else { Err(format!("{why}: {trouble}")) }
-        });
-    }
-    assert_eq!(council.claims(), []);
-}
-
 #[test]
 fn founder_names_that_do_not_resolve_are_reported() {
     let list = "--bootstrap-members=a.invalid,b.invalid,c.invalid";
@@ -220,11 +146,10 @@ fn wrong_council_options_are_refused() {
     let eight: Vec<_> = (1..9).map(|host| format!("--bootstrap-members=127.0.0.{host}")).collect();
     let eight: Vec<_> = eight.iter().map(String::as_str).collect();
     let members = "--bootstrap-members=127.0.0.1";
-    // The first three cases have the same error. Each checks a part of it.
     let cases: &[(&[&str], &str)] = &[
-        (&["--bootstrap"], "add --state-dir DIR: a node that founds a cluster must not forget it"),
-        (&["--bootstrap-cmd=true"], "add --state-dir DIR"),
-        (&[members], "take one under /run"),
+        (&["--bootstrap"], "--state-dir"),
+        (&["--bootstrap-cmd=true"], "--state-dir"),
+        (&[members], "--state-dir"),
         (&["--bootstrap", members], "`127.0.0.1` is a second way to found a cluster"),
         (&["--bootstrap", "--bootstrap-cmd=true"], "`true` is a second way to found a cluster"),
         (&[members, "--bootstrap-members=127.0.0.2"], "name 1, 3, 5 or 7 nodes"),

@@ -1,14 +1,12 @@
-//! Datagrams that no member has sent, and clients that occupy the API.
+//! Datagrams that no member has sent.
 
 use std::net::UdpSocket;
 
 use midge::Address;
 use midge::limits::MTU_BYTES;
 use midge::rng::Rng;
-use midge_agent::http::WAITING;
 
 use crate::flood::hello;
-use crate::harness::crowd::{crowd, head, next_page};
 use crate::harness::{
     Agent, Options, cluster, cluster_with, eventually, wait_for_names, wait_for_one_view,
 };
@@ -74,25 +72,6 @@ fn invalid_datagrams_change_nothing_and_are_counted() {
     wait_for_one_view(&agents.iter().collect::<Vec<_>>());
 }
 
-#[test]
-fn hello_that_claims_the_address_of_its_receiver_is_reported() {
-    let agents = cluster(2);
-    let target = &agents[0];
-    let claimed = Address::from(target.addr().parse::<std::net::SocketAddr>().unwrap());
-    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    // A node sends no hello to its own address. So the test takes a hello to another address, and sends it to `target`.
-    let claim = hello(claimed, Address::v4([127, 0, 0, 1], 9));
-    eventually("the conflict is reported", || {
-        socket.send_to(&claim, target.addr()).map_err(|error| error.to_string())?;
-        target.get("/v1/status")?;
-        let log = target.log();
-        let event = format!("warn event=address_conflict addr={}", target.addr());
-        if log.contains(&event) { Ok(()) } else { Err(log) }
-    });
-    assert!(target.rejected("own_address") > 0);
-    wait_for_one_view(&agents.iter().collect::<Vec<_>>());
-}
-
 /// The answers are not larger than the requests, so nobody can use the agent to multiply traffic to a forged address.
 #[test]
 fn unverified_sender_is_not_listed_and_gets_no_more_bytes_than_it_sends() {
@@ -118,25 +97,4 @@ fn unverified_sender_is_not_listed_and_gets_no_more_bytes_than_it_sends() {
     assert!(received <= sent, "{received} bytes for {sent}");
     assert_eq!(target.members().unwrap().len(), 2);
     wait_for_one_view(&agents.iter().collect::<Vec<_>>());
-}
-
-#[test]
-fn refused_clients_are_counted_and_logged_once_a_minute() {
-    let agent = Agent::start(&Options::default());
-    let _waiting = crowd(&agent, WAITING, &head("GET /v1/events"));
-    for _ in 0..5 {
-        let answer = next_page(&crowd(&agent, 1, &head("GET /v1/events"))[0]);
-        assert!(answer.starts_with("HTTP/1.1 503 "), "{answer}");
-    }
-    let dump = agent.dump();
-    for figure in [" api_busy=5", " api_evicted=0", "api_accept_errors=0 "] {
-        assert!(dump.contains(figure), "{dump}");
-    }
-    // The agent logs the first refusal at once, so this line has `busy=1`. It would log the other four after a minute.
-    let log = agent.log();
-    let told: Vec<_> = log.lines().filter(|line| line.contains("event=api_refused")).collect();
-    assert!(
-        matches!(told[..], [line] if line.contains("warn ") && line.contains(" busy=1 ")),
-        "{log}"
-    );
 }

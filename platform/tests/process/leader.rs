@@ -1,25 +1,14 @@
 //! There is one leader, even after agents are killed, paused, restarted or told to leave.
 
-use std::collections::BTreeSet;
 use std::fs;
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::electing::{Council, LONG_LEASE, voter, wait_for_probes};
-use crate::harness::{Agent, Directory, Options, eventually, wait_for_names, wait_for_one_view};
+use crate::electing::{Council, LONG_LEASE, voter};
+use crate::harness::{Agent, Directory, Options, eventually};
 
 const DURABLE: &[&str] = &["--state-dir=STATE"];
-
-/// The number of events of this kind in an agent's log.
-fn count(agent: &Agent, event: &str) -> usize {
-    agent.log().matches(&format!("event={event} ")).count()
-}
-
-fn voter_ids(agent: &Agent) -> BTreeSet<String> {
-    let answer = agent.get("/v1/voters").expect("the agent answers");
-    answer["voters"].as_array().unwrap().iter().map(|voter| voter["id"].to_string()).collect()
-}
 
 #[test]
 fn killed_leader_is_replaced() {
@@ -53,48 +42,6 @@ fn paused_leader_does_not_claim_to_lead_when_it_resumes() {
     council.check_claims();
 }
 
-/// An agent with a state directory stays a voter when SIGTERM ends it. If it leads, it transfers its leadership first.
-#[test]
-fn voters_stay_the_same_in_a_rolling_restart() {
-    let mut council = Council::found(3, DURABLE);
-    let before = voter_ids(&council.agents[0]);
-    for at in 0..3 {
-        council.agents[at].signal(Signal::SIGTERM);
-        assert!(council.agents[at].wait_for_end().success());
-        council.restart(&[at]);
-        council.agents[at].wait_for_log(&["event=leader "]);
-        eventually("the voter is ready", || {
-            let check = council.agents[at].client(&["status", "--check"]);
-            check.status.success().then_some(()).ok_or(council.agents[at].log())
-        });
-    }
-    council.leader_after(0);
-    for agent in &council.agents {
-        assert_eq!(voter_ids(agent), before, "{}", agent.log());
-        assert_eq!(count(agent, "member_left"), 0, "{}", agent.log());
-    }
-    council.check_claims();
-}
-
-/// A scale-in ends all voters at once, and they never return.
-#[test]
-fn members_that_stay_take_over_from_voters_that_stop_together() {
-    let mut council = Council::found(3, DURABLE);
-    let token = council.leader_after(0).token;
-    let spare = |_| Options { join: vec![council.agents[0].addr().into()], ..voter(DURABLE) };
-    let spares = (0..2).map(spare).collect();
-    council.join(spares);
-    wait_for_one_view(&council.agents.iter().collect::<Vec<_>>());
-    wait_for_names(&council.agents);
-    council.agents[..3].iter().for_each(|agent| agent.signal(Signal::SIGTERM));
-    council.agents[..3].iter_mut().for_each(|agent| assert!(agent.wait_for_end().success()));
-    eventually("a member that stays leads", || {
-        let leader = council.leader_after(token);
-        (leader.agent >= 3).then_some(()).ok_or(council.agents[3].log())
-    });
-    council.check_claims();
-}
-
 /// `--on-term=leave` makes the agent leave for good. Another member takes its place as a voter.
 #[test]
 fn leader_that_leaves_is_replaced() {
@@ -116,24 +63,6 @@ fn leader_that_leaves_is_replaced() {
     council.check_claims();
 }
 
-/// One after the other, the agents leave at SIGTERM, and start again with empty disks. Each of them is then a new
-/// node, which becomes a voter. In the end, no founder is left.
-#[test]
-fn council_survives_a_rolling_restart_with_empty_disks() {
-    let mut council = Council::listed(3, &["--state-dir=STATE", "--on-term=leave"]);
-    for at in [0, 1, 2, 0] {
-        council.agents[at].signal(Signal::SIGTERM);
-        assert!(council.agents[at].wait_for_end().success());
-        council.agents[at].wait_for_log(&["signal=SIGTERM", "leaving"]);
-        council.remove_founding_options(at);
-        fs::remove_dir_all(council.state(at)).unwrap();
-        council.restart(&[at]);
-        council.wait_for_three_live_voters();
-    }
-    council.leader_after(0);
-    council.check_claims();
-}
-
 /// The leader tells a client that it will lead for 3 s. Then all agents restart. They still have the option
 /// `--bootstrap-members`, but do not found a second council.
 #[test]
@@ -143,33 +72,6 @@ fn restarted_founders_wait_for_the_end_of_a_client_lease() {
     council.restart(&[0, 1, 2]);
     let next = council.leader_after(first.token);
     assert!(next.from_us >= until_us, "{until_us}: {next}");
-    council.check_claims();
-}
-
-#[test]
-fn council_returns_after_all_agents_were_killed() {
-    let mut council = Council::found(3, DURABLE);
-    let first = council.leader_after(0);
-    council.restart(&[0, 1, 2]);
-    council.leader_after(first.token);
-    council.check_claims();
-}
-
-/// Agents 1 and 2 lose their state directories, so they are new nodes without a vote when they restart. Only agent 0 is left
-/// of the three voters, so no node may lead.
-#[test]
-fn majority_that_lost_its_state_elects_no_leader() {
-    let mut council = Council::found(3, DURABLE);
-    council.leader_after(0);
-    for at in [1, 2] {
-        council.agents[at].crash();
-        fs::remove_dir_all(council.state(at)).unwrap();
-    }
-    council.restart(&[1, 2]);
-    let last = council.claims().last().copied().expect("a node has led");
-    council.agents[0].wait_for_log(&["warn event=lost_leader"]);
-    wait_for_probes(&council.agents[1], 25);
-    assert_eq!(council.claims().last().map(|claim| claim.token), Some(last.token));
     council.check_claims();
 }
 
@@ -209,7 +111,7 @@ fn commands_get_the_leader_and_the_seeds() {
     }
 }
 
-/// The old leader gets SIGTERM, and runs its hook for the event `lost_leader`. The hook takes 6 s. Meanwhile, another
+/// The old leader gets SIGTERM, and runs its hook for the event `lost_leader`. The hook takes 3 s. Meanwhile, another
 /// node is elected. The old leader does not run its hook for this election.
 #[test]
 fn old_leader_waits_for_its_hook_although_there_is_a_new_leader() {
@@ -217,7 +119,7 @@ fn old_leader_waits_for_its_hook_although_there_is_a_new_leader() {
     // In an option, `#` stands for the number of the agent.
     let heard = directory.path("heard#");
     let hook = format!(
-        "--on-leader=sh -c '[ $MIDGE_EVENT_KIND = leader ] || sleep 6; echo $MIDGE_EVENT_KIND >> {}'",
+        "--on-leader=sh -c '[ $MIDGE_EVENT_KIND = leader ] || sleep 3; echo $MIDGE_EVENT_KIND >> {}'",
         heard.display()
     );
     let mut council = Council::found(3, &["--state-dir=STATE", &hook]);

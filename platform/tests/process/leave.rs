@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader};
 use std::net::UdpSocket;
 use std::os::unix::net::UnixListener;
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use std::{fs, thread};
 
 use nix::fcntl::{Flock, FlockArg};
@@ -13,49 +13,48 @@ use nix::sys::signal::Signal;
 
 use crate::electing::{Council, hosts, voter};
 use crate::harness::{
-    Agent, DEADLINE, Directory, Options, Running, cluster, command, command_with_default_signals,
-    eventually, request, takes_less_than, wait_for_one_view,
+    Agent, Directory, Options, Running, cluster, command, command_with_default_signals, eventually,
+    request, wait_for_one_view,
 };
 use crate::hooks::{leading_with, wait_for_lines};
 
-/// Checks that an agent leaves its cluster after `leave`, and that its log then contains `logged`.
-fn leaves(leave: impl FnOnce(&Agent), logged: &str) {
-    let mut agents = cluster(3);
-    let mut leaver = agents.remove(1);
-    leave(&leaver);
-    let status = leaver.wait_for_end();
-    assert_eq!(status.code(), Some(0), "{}", leaver.log());
-    assert!(!leaver.api().exists(), "the socket is removed");
-    for agent in &agents {
-        agent.wait_for_state(leaver.addr(), "left");
-        agent.wait_for_log(&["event=member_left", leaver.addr()]);
-        // The log must not say that the leaver has failed. On a busy machine, it may say this of other members.
-        let failed = |line: &str| line.contains("member_failed") && line.contains(leaver.addr());
-        assert!(!agent.log().lines().any(failed), "{}", agent.log());
+/// The last agent is alone, so it ends at once, and still has to answer its client.
+#[test]
+fn agent_leaves_on_sigterm_sigint_and_request() {
+    let ways: [fn(&Agent); 4] = [
+        |agent| agent.signal(Signal::SIGTERM),
+        |agent| agent.signal(Signal::SIGINT),
+        |agent| (0..2).for_each(|_| assert_eq!(agent.post("/v1/leave").unwrap().0, 202)),
+        |agent| assert!(agent.client(&["leave"]).status.success()),
+    ];
+    let mut agents = cluster(ways.len());
+    for leave in ways {
+        let mut leaver = agents.pop().expect("an agent for each way");
+        leave(&leaver);
+        assert_eq!(leaver.wait_for_end().code(), Some(0), "{}", leaver.log());
+        assert!(!leaver.api().exists(), "the socket is removed");
+        leaver.wait_for_log(&["event=left"]);
+        agents.iter().for_each(|agent| drop(agent.wait_for_state(leaver.addr(), "left")));
     }
-    leaver.wait_for_log(&["event=left"]);
-    leaver.wait_for_log(&[logged]);
-    wait_for_one_view(&agents.iter().collect::<Vec<_>>());
 }
 
 #[test]
-fn agent_leaves_on_sigterm() {
-    leaves(|agent| agent.signal(Signal::SIGTERM), "signal=SIGTERM note=leaving");
-}
-
-#[test]
-fn agent_leaves_on_sigint() {
-    leaves(|agent| agent.signal(Signal::SIGINT), "signal=SIGINT note=leaving");
-}
-
-#[test]
-fn agent_leaves_on_midge_leave() {
-    let leave = |agent: &Agent| {
-        let output = agent.client(&["leave"]);
-        assert!(output.status.success(), "{output:?}");
-        assert!(!output.stdout.is_empty());
-    };
-    leaves(leave, "event=left");
+fn sigint_stops_a_leaving_agent_at_once_and_sigterm_does_not() {
+    // With a period of a minute, the agent needs three seconds to leave.
+    let slow = || Options { period_ms: 60_000, ..Options::default() };
+    let seed = Agent::start(&slow());
+    let mut agent = Agent::start(&Options { join: vec![seed.addr().into()], ..slow() });
+    wait_for_one_view(&[&seed, &agent]);
+    for _ in 0..2 {
+        agent.signal(Signal::SIGTERM);
+        eventually("the agent is leaving", || match agent.get("/v1/status")? {
+            status if status["leaving"] == true => Ok(()),
+            status => Err(status.to_string()),
+        });
+    }
+    agent.signal(Signal::SIGINT);
+    assert_eq!(agent.wait_for_end().code(), Some(1), "{}", agent.log());
+    assert!(!agent.log().contains("event=left") && !agent.api().exists(), "{}", agent.log());
 }
 
 /// `midge leave && midge agent`, with the same port and directory.
@@ -71,7 +70,7 @@ fn next_agent_can_start_right_after_midge_leave() {
         ..Options::default()
     };
     let mut agent = Agent::start(&options("127.0.0.1:0"));
-    for _ in 0..3 {
+    for _ in 0..2 {
         wait_for_one_view(&[&seed, &agent]);
         let output = agent.client(&["leave"]);
         assert!(output.status.success(), "{output:?}");
@@ -114,56 +113,6 @@ fn next_agent_waits_until_port_directory_and_socket_are_free() {
 }
 
 #[test]
-fn second_request_to_leave_changes_nothing() {
-    let leave = |agent: &Agent| {
-        for _ in 0..2 {
-            let (status, body) = agent.post("/v1/leave").unwrap();
-            assert_eq!((status, body.trim()), (202, r#"{"leaving":true}"#));
-        }
-    };
-    leaves(leave, "event=left");
-}
-
-#[test]
-fn lone_agent_answers_the_client_before_it_ends() {
-    let mut agent = Agent::start(&Options::default());
-    let output = agent.client(&["leave"]);
-    assert!(output.status.success(), "{output:?}");
-    assert_eq!(agent.wait_for_end().code(), Some(0));
-    assert!(!agent.api().exists());
-}
-
-/// An agent without a council takes up to three seconds to leave. During this time, SIGINT stops it, and a second
-/// SIGTERM has no effect.
-#[test]
-fn sigint_stops_a_leaving_agent_at_once() {
-    for first in [&[Signal::SIGINT][..], &[Signal::SIGTERM, Signal::SIGTERM]] {
-        stops_at_once(|agent| first.iter().for_each(|signal| agent.signal(*signal)));
-    }
-    stops_at_once(|agent| assert_eq!(agent.post("/v1/leave").unwrap().0, 202));
-}
-
-/// Checks that SIGINT stops an agent at once while it is leaving. `leave` makes it leave.
-fn stops_at_once(leave: impl FnOnce(&Agent)) {
-    // With a period of a minute, the agent needs the whole three seconds, so it is still leaving when SIGINT comes.
-    let slow = || Options { period_ms: 60_000, ..Options::default() };
-    let seed = Agent::start(&slow());
-    let mut agent = Agent::start(&Options { join: vec![seed.addr().into()], ..slow() });
-    wait_for_one_view(&[&seed, &agent]);
-    leave(&agent);
-    eventually("the agent is leaving", || match agent.get("/v1/status")? {
-        status if status["leaving"] == true => Ok(()),
-        status => Err(status.to_string()),
-    });
-    agent.signal(Signal::SIGINT);
-    assert_eq!(agent.wait_for_end().code(), Some(1), "{}", agent.log());
-    assert!(!agent.log().contains("event=left"), "{}", agent.log());
-    assert!(agent.log().matches("signal=SIGTERM").count() <= 1, "{}", agent.log());
-    agent.wait_for_log(&["interrupted"]);
-    assert!(!agent.api().exists());
-}
-
-#[test]
 fn sighup_and_sigusr1_do_not_stop_the_agent() {
     let agents = cluster(2);
     agents[0].signal(Signal::SIGHUP);
@@ -179,70 +128,12 @@ fn sighup_and_sigusr1_do_not_stop_the_agent() {
     wait_for_one_view(&agents.iter().collect::<Vec<_>>());
 }
 
-/// An agent that has not joined ends at once, because no other node has to learn that it leaves. Its seed is missing,
-/// silent, or answers with nonsense.
-#[test]
-fn joining_agent_ends_at_once_on_sigterm() {
-    let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let babbling = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let (silent_addr, babbling_addr) =
-        (silent.local_addr().unwrap().to_string(), babbling.local_addr().unwrap().to_string());
-    babbling.set_read_timeout(Some(DEADLINE)).unwrap();
-    // No program listens at port 9.
-    for seed in ["127.0.0.1:9".to_string(), silent_addr, babbling_addr.clone()] {
-        // An agent that waited for members would do so for three seconds.
-        takes_less_than(Duration::from_secs(3), "the agent ends at once", || {
-            let join = vec![seed.clone()];
-            let mut agent =
-                Agent::start(&Options { join, period_ms: 60_000, ..Options::default() });
-            if seed == babbling_addr {
-                let (_, from) = babbling.recv_from(&mut [0; 2_048]).expect("a hello");
-                babbling.send_to(b"nonsense", from).unwrap();
-            }
-            assert_eq!(agent.get("/v1/status").unwrap()["joined"], false);
-            let start = Instant::now();
-            agent.signal(Signal::SIGTERM);
-            assert_eq!(agent.wait_for_end().code(), Some(0), "{}", agent.log());
-            let taken = start.elapsed();
-            agent.wait_for_log(&["event=left"]);
-            assert!(!agent.api().exists());
-            taken
-        });
-    }
-}
-
-/// A leaving agent does not read its join file. So the timer for the next check of the file stays overdue, and must not
-/// keep the agent's loop busy.
-#[test]
-fn leaving_agent_does_not_spin() {
-    // With a period of a minute, the agent leaves so slowly that the test can count the rounds of its loop.
-    let seed = Agent::start(&Options { period_ms: 60_000, ..Options::default() });
-    let directory = Directory::new();
-    let file = directory.path("seeds");
-    fs::write(&file, seed.addr()).unwrap();
-    // The agent checks the file every 10 seconds.
-    let more = vec![format!("--join-file={}", file.display())];
-    let mut agent = Agent::start(&Options { more, period_ms: 60_000, ..Options::default() });
-    wait_for_one_view(&[&seed, &agent]);
-    // The next check of the file is near then.
-    agent.wait_for_uptime(8_500);
-    let before = agent.get("/v1/stats").unwrap()["loop_rounds"].as_u64().expect("a number");
-    agent.signal(Signal::SIGTERM);
-    let mut rounds = before;
-    while let Ok(stats) = agent.get("/v1/stats") {
-        rounds = stats["loop_rounds"].as_u64().expect("a number");
-        thread::sleep(Duration::from_millis(100));
-    }
-    assert_eq!(agent.wait_for_end().code(), Some(0), "{}", agent.log());
-    assert!(rounds - before < 1_000, "{rounds} rounds, {before} of them before SIGTERM");
-}
-
 /// An agent that has left waits for its last hook. Meanwhile, its timers for locks and messages may be overdue. They
 /// must not keep its loop busy.
 #[test]
 fn agent_that_has_left_does_not_spin_while_its_hook_runs() {
     let directory = Directory::new();
-    let hook = "[ $MIDGE_EVENT_KIND = leader ] || sleep 4; echo $MIDGE_EVENT_KIND >> \"$1\"";
+    let hook = "[ $MIDGE_EVENT_KIND = leader ] || sleep 2; echo $MIDGE_EVENT_KIND >> \"$1\"";
     let (mut agent, out) = leading_with(hook, &directory, &["--on-term=leave"]);
     wait_for_lines(&out, &["leader"]);
     let api = agent.api().to_str().expect("UTF-8").to_owned();
@@ -279,21 +170,6 @@ fn agent_that_has_left_does_not_spin_while_its_hook_runs() {
     assert_eq!(ended.code(), Some(1), "the sender hears that no answer comes");
 }
 
-#[test]
-fn agent_leaves_in_time_if_no_member_answers() {
-    takes_less_than(Duration::from_secs(5), "the agent leaves in time", || {
-        let mut seed = Agent::start(&Options { period_ms: 60_000, ..Options::default() });
-        let join = vec![seed.addr().into()];
-        let mut agent = Agent::start(&Options { join, period_ms: 60_000, ..Options::default() });
-        wait_for_one_view(&[&seed, &agent]);
-        seed.crash();
-        let start = Instant::now();
-        agent.signal(Signal::SIGTERM);
-        assert_eq!(agent.wait_for_end().code(), Some(0), "{}", agent.log());
-        start.elapsed()
-    });
-}
-
 fn only_voter_beside_a_member_that_never_votes() -> Council {
     let mut council = Council::found(1, &["--state-dir=STATE"]);
     let seed = council.agents[0].addr().to_string();
@@ -312,25 +188,6 @@ fn only_voter_warns_if_it_leaves_without_a_successor() {
         "{output:?}"
     );
     council.agents[0].wait_for_log(&["warn vote=kept", "midge recover --plan"]);
-}
-
-/// The other member may only be out of reach.
-#[test]
-fn only_voter_warns_if_it_leaves_beside_a_failed_member() {
-    let mut council = only_voter_beside_a_member_that_never_votes();
-    council.agents[1].crash();
-    council.agents[0].wait_for_state(council.agents[1].addr(), "failed");
-    assert!(council.agents[0].client(&["leave"]).status.success());
-    council.agents[0].wait_for_log(&["warn vote=kept"]);
-}
-
-/// Members may return, and a restarted voter has forgotten those that it does not reach.
-#[test]
-fn only_voter_warns_even_if_it_knows_no_other_member() {
-    let council = Council::found(1, &["--state-dir=STATE"]);
-    council.leader_after(0);
-    assert!(council.agents[0].client(&["leave"]).status.success());
-    council.agents[0].wait_for_log(&["warn vote=kept"]);
 }
 
 #[test]

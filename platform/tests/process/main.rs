@@ -69,7 +69,6 @@ mod tap;
 mod tapped;
 mod tcp;
 mod unread;
-mod upgrade;
 mod vote_clock;
 mod vote_disk;
 

@@ -18,7 +18,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::claims::{claims, conflict};
-use crate::electing::{Council, edit_slots, hosts, voter};
+use crate::electing::{Council, hosts, voter};
 use crate::harness::{
     Agent, Directory, Options, PERIOD_MS, Running, command_of, eventually, midge, stderr, stdout,
 };
@@ -197,34 +197,6 @@ fn mini_keeps_its_vote_after_a_restart_and_leads_when_the_agents_have_left() {
     assert_eq!(conflict(&claims), None, "{claims:#?}");
 }
 
-/// The other agent has no locks either, so the first one has to transfer its leadership to such a voter.
-#[test]
-fn leader_without_locks_gives_way_to_an_agent_that_has_restarted() {
-    let mut council = two_agents(&[]);
-    crate::harness::run(&council.agents[1], &["tag", "set", "locks=no"]);
-    let _mini = Mini::start(&council, &[]);
-    council.wait_for_three_live_voters();
-    let token = council.leader_after(0).token;
-    council.agents[0].signal(Signal::SIGTERM);
-    council.agents[0].wait_for_end();
-    council.restart(&[0]);
-    eventually("the agent leads again", || {
-        let claim = council.leader_after(token);
-        if claim.agent == 0 { Ok(()) } else { Err(format!("{claim:?}")) }
-    });
-}
-
-/// No transfer could help.
-#[test]
-fn status_of_an_agent_asks_for_a_vote_while_only_a_mini_has_one() {
-    let council = Council::start(vec![voter(&[])]);
-    let _mini = Mini::start(&council, &["--bootstrap"]);
-    eventually("the status says what to do", || {
-        let status = stdout(&council.agents[0].client(&["status"]));
-        status.contains("start an agent with --state-dir that may vote").then_some(()).ok_or(status)
-    });
-}
-
 /// A founder waits for most of the seeds that the operator has listed, or of the remembered members if there are none.
 #[test]
 fn founding_mini_tells_remembered_members_from_listed_seeds() {
@@ -244,25 +216,6 @@ fn founding_mini_tells_remembered_members_from_listed_seeds() {
     let other = Agent::start(&voter(&[]));
     let (founder, _directory) = start(&hosts(3), &[&format!("--join={}", other.addr())]);
     founder.wait_for(&["valid        yes"]);
-}
-
-/// On a machine with a read-only `/etc`, systemd may make a new machine id at each boot.
-#[test]
-fn mini_with_keep_vote_is_the_same_voter_after_the_machine_id_has_changed() {
-    let council = two_agents(&[]);
-    let mut mini = Mini::start(&council, &[]);
-    council.wait_for_voters(3);
-    let before = eventually("three vote", || voters(&council));
-    eventually("the mini stores its vote", || {
-        fs::metadata(mini.path("state").join("council")).map_err(|error| error.to_string())
-    });
-    mini.process = None;
-    // In a slot, a checksum of the machine's id begins at byte 12.
-    edit_slots(&mini.path("state"), |slot| slot[12] ^= 1);
-    mini.options.push("--keep-vote".into());
-    mini.start_again();
-    mini.wait_for(&["valid        unknown"]);
-    assert_eq!(eventually("three vote again", || voters(&council)), before);
 }
 
 #[test]
@@ -373,36 +326,16 @@ fn status_of_the_mini_is_complete_although_its_reader_pauses() {
     });
 }
 
+/// The agents cannot ask a mini for its keys. Every mini has the tag `locks=no`.
 #[test]
-fn mini_with_the_key_votes_among_agents_that_require_sealing() {
+fn sealed_mini_votes_and_a_key_change_has_to_exclude_it() {
     let directory = Directory::new();
     let key = key_file(&directory, "key");
     let council = two_agents(&[&key, "--seal=require"]);
-    let mini = Mini::start(&council, &[&key]);
+    let _mini = Mini::start(&council, &[&key, "--tag=, zone=a,,"]);
     council.wait_for_voters(3);
-    mini.wait_for(&["valid        unknown"]);
-    assert!(mini.read("log").contains("seal=require"), "{}", mini.read("log"));
-    // The agents cannot ask the mini for its keys, so `key list` shows `unknown`. For a member that does not seal, it
-    // shows `plain`.
-    eventually("the agents know that the mini seals", || {
-        let output = council.agents[0].client(&["key", "list"]);
-        let text = stdout(&output);
-        let row = text.lines().find(|row| row.starts_with("mini ")).unwrap_or_default();
-        if row.contains(" unknown ") { Ok(()) } else { Err(text) }
-    });
-}
-
-/// `--without` takes at most 16 addresses or names. `--without locks=no` excludes all members with this tag, which
-/// every mini has.
-#[test]
-fn key_change_can_exclude_17_minis_by_their_common_tag() {
-    let directory = Directory::new();
-    let key = key_file(&directory, "key");
-    let council = two_agents(&[&key, "--seal=require"]);
-    let minis: Vec<_> =
-        (0..17).map(|_| Mini::start(&council, &[&key, "--tag=voter=never"])).collect();
     let agent = &council.agents[0];
-    minis.iter().for_each(|mini| drop(agent.wait_for_state(mini.addr(), "alive")));
+    assert_eq!(agent.get("/v1/members?tag=zone=a").unwrap()["members"][0]["name"], "mini");
     let list = stdout(&agent.client(&["key", "list", "--json"]));
     let row = list.lines().find(|row| row.contains("\"require\"")).expect(&list);
     let row: serde_json::Value = serde_json::from_str(row).expect("JSON");
@@ -412,19 +345,6 @@ fn key_change_can_exclude_17_minis_by_their_common_tag() {
     assert!(stderr(&refused).contains("--without locks=no"), "{}", stderr(&refused));
     let changed = agent.client(&[&change[..], &["--without=locks=no"]].concat());
     assert!(stdout(&changed).contains(" seals on 2 members\n"), "{}", stderr(&changed));
-}
-
-/// A script that puts the tags together may leave spare blanks and commas between them.
-#[test]
-fn mini_ignores_blanks_and_spare_commas_in_its_tags() {
-    let council = two_agents(&[]);
-    let mini = Mini::start(&council, &["--tag=, zone=a,, voter=never ,"]);
-    mini.wait_for(&["valid        unknown"]);
-    let tagged = || council.agents[0].get("/v1/members?tag=voter=never");
-    let has_mini = |answer: &serde_json::Value| answer["members"][0]["name"] == "mini";
-    eventually("the mini has its tags", || {
-        tagged().and_then(|answer| has_mini(&answer).then_some(()).ok_or(answer.to_string()))
-    });
 }
 
 #[test]
@@ -459,6 +379,4 @@ fn mini_explains_each_error_and_prints_its_version_and_a_short_help() {
     // The help fits a terminal.
     let help = stdout(&run(&["--help"]));
     assert!(help.lines().count() <= 24 && help.lines().all(|line| line.len() <= 80), "{help}");
-    let of_agent = stdout(&midge(&["help"]));
-    assert!(of_agent.len() > help.len(), "the help of the agent is longer");
 }

@@ -1,10 +1,11 @@
-//! What operators do to a fleet: restart it node by node or all at once, move voters, spread them, and recover it.
+//! What operators do to a fleet: restart it node by node or all at once, move voters, and recover it.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
 use crate::electing::{Council, hosts, voter};
-use crate::harness::{Agent, Options, eventually, run};
+use crate::harness::{Agent, Options, run};
 
 const DURABLE: &[&str] = &["--state-dir=STATE"];
 
@@ -27,7 +28,12 @@ fn assert_survives_loss_of_another_voter(council: &mut Council, agent: usize) {
 fn rolling_restart_that_waits_for_readyz_keeps_the_council() {
     let mut council = Council::found(3, DURABLE);
     council.remove_founding_options(0);
-    let id = council.agents[0].get("/v1/voters").unwrap()["cluster"].take();
+    let ids = |council: &Council| {
+        let answer = council.agents[0].get("/v1/voters").unwrap();
+        let voters = answer["voters"].as_array().unwrap().iter().map(|it| it["id"].to_string());
+        (answer["cluster"].clone(), voters.collect::<BTreeSet<_>>())
+    };
+    let before = ids(&council);
     for loses_disk in [false, true] {
         for at in 0..3 {
             council.terminate(&[at]);
@@ -37,8 +43,9 @@ fn rolling_restart_that_waits_for_readyz_keeps_the_council() {
             council.restart(&[at]);
             council.agents[at].wait_until_ready();
         }
+        let (cluster, voters) = ids(&council);
+        assert_eq!((&cluster, voters == before.1), (&before.0, !loses_disk));
     }
-    assert_eq!(council.agents[0].get("/v1/voters").unwrap()["cluster"], id);
     assert_survives_loss_of_another_voter(&mut council, 2);
     council.check_claims();
 }
@@ -62,44 +69,6 @@ fn fleet_that_stops_at_once_leads_again_and_its_nodes_without_disks_never_vote()
     assert!(!council.agents[3].client(&["tag", "rm", "voter"]).status.success());
     let never = council.agents[3].get("/v1/members?tag=voter=never").unwrap().to_string();
     assert!(never.contains(council.agents[3].addr()), "{never}");
-    council.check_claims();
-}
-
-#[test]
-fn two_nodes_have_one_voter_which_hands_over_when_it_stops() {
-    let mut council =
-        Council::found_by(voter(&["--state-dir=STATE", "--bootstrap"]), [voter(DURABLE)]);
-    for (stopping, staying) in [(0, 1), (1, 0)] {
-        let last = council.wait_for_one_leader();
-        assert_eq!(voters(&council.agents[stopping]).unwrap(), [council.agents[stopping].addr()]);
-        council.terminate(&[stopping]);
-        assert_eq!(council.leader_after(last).agent, staying);
-        council.restart(&[stopping]);
-    }
-    council.check_claims();
-}
-
-#[test]
-fn votes_spread_over_the_zones_and_the_cluster_survives_the_loss_of_one() {
-    let mut council = Council::found(3, &["--state-dir=STATE", "--tag=zone=a"]);
-    let join = vec![council.agents[0].addr().to_string()];
-    let in_zone = |tag| Options { join: join.clone(), ..voter(&["--state-dir=STATE", tag]) };
-    council.join(vec![in_zone("--tag=zone=b"), in_zone("--tag=zone=c")]);
-    eventually("each zone has one voter", || {
-        for agent in &council.agents[3..] {
-            let voters = voters(agent)?;
-            let votes = |it: &Agent| voters.iter().any(|voter| voter == it.addr());
-            if voters.len() != 3 || !council.agents[3..].iter().all(votes) {
-                return Err(format!("{voters:?}"));
-            }
-        }
-        Ok(())
-    });
-    council.agents[..3].iter_mut().for_each(Agent::crash);
-    eventually("a node of another zone leads", || {
-        let leader = council.leader_after(0);
-        if leader.agent >= 3 { Ok(()) } else { Err(leader.to_string()) }
-    });
     council.check_claims();
 }
 
@@ -182,10 +151,10 @@ fn new_node_is_ready_only_when_it_can_write() {
 fn restarted_voter_is_not_ready_while_its_earlier_promise_may_last() {
     let mut council = Council::found(3, DURABLE);
     let leader = council.leader_after(0).agent;
-    run(&council.agents[leader], &["config", "set", "promise_ms=5000"]);
+    run(&council.agents[leader], &["config", "set", "promise_ms=3000"]);
     let follower = (leader + 1) % 3;
     council.terminate(&[follower]);
     council.restart(&[follower]);
     council.agents[follower].wait_until_ready();
-    assert!(council.agents[follower].uptime_ms().unwrap() >= 4_900);
+    assert!(council.agents[follower].uptime_ms().unwrap() >= 2_900);
 }

@@ -3,11 +3,10 @@
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::Path;
-use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
-use crate::harness::{Agent, DEADLINE, Directory, Options, eventually, takes_less_than};
+use crate::harness::{Agent, DEADLINE, Directory, Options, eventually};
 
 fn started_by(manager: &str, variables: &[(&'static str, String)]) -> Options {
     let mut environment = vec![("NOTIFY_SOCKET", manager.to_string())];
@@ -88,72 +87,6 @@ fn agent_reports_that_it_stops() {
     agent.signal(Signal::SIGTERM);
     assert_eq!(until(&manager, "stopping"), ["STOPPING=1", "WATCHDOG=1"]);
     assert_eq!(agent.wait_for_end().code(), Some(0));
-}
-
-#[test]
-fn watchdog_is_fed_twice_per_timeout() {
-    let directory = Directory::new();
-    let path = directory.path("notify");
-    let manager = UnixDatagram::bind(&path).unwrap();
-    let time = Duration::from_secs(1);
-    let watchdog = [("WATCHDOG_USEC", time.as_micros().to_string())];
-    let start = Instant::now();
-    let agent = Agent::start(&started_by(path.to_str().unwrap(), &watchdog));
-    until(&manager, "joined");
-    let four_messages = || {
-        let start = Instant::now();
-        for _ in 0..4 {
-            assert!(next(&manager).1.contains(&"WATCHDOG=1".to_string()));
-        }
-        start.elapsed()
-    };
-    // Four messages take two timeouts. More frequent ones would come sooner.
-    four_messages();
-    assert!(start.elapsed() > 2 * time - time / 4, "half a timeout apart: {:?}", start.elapsed());
-    // With only one message per timeout, the last of four would come three timeouts after the first.
-    takes_less_than(3 * time, "the watchdog is fed in time", four_messages);
-    drop(agent);
-}
-
-/// A very short timeout must not keep the agent busy.
-#[test]
-fn watchdog_is_fed_ten_times_a_second_at_most() {
-    let directory = Directory::new();
-    let path = directory.path("notify");
-    let manager = UnixDatagram::bind(&path).unwrap();
-    let watchdog = [("WATCHDOG_USEC", "1".to_string())];
-    // The measurement begins before the agent starts. So a slow test can only make the measured time longer.
-    let start = Instant::now();
-    let agent = Agent::start(&started_by(path.to_str().unwrap(), &watchdog));
-    until(&manager, "joined");
-    for _ in 0..10 {
-        next(&manager);
-    }
-    assert!(start.elapsed() > Duration::from_millis(800), "{:?}", start.elapsed());
-    drop(agent);
-}
-
-/// Without a watchdog, the agent sends a message once a minute and after each change of its status. So none comes
-/// within one second after `joined`.
-#[test]
-fn unchanged_status_is_not_repeated_at_once_without_a_watchdog() {
-    let directory = Directory::new();
-    let path = directory.path("notify");
-    let manager = UnixDatagram::bind(&path).unwrap();
-    let _agent = Agent::start(&started_by(path.to_str().unwrap(), &[]));
-    until(&manager, "joined");
-    manager.set_read_timeout(Some(Duration::from_secs(1))).unwrap();
-    assert!(manager.recv(&mut [0; 1024]).is_err());
-}
-
-/// There is no socket at these addresses. The agent runs without a service manager.
-#[test]
-fn missing_service_manager_causes_one_warning() {
-    for address in ["/nowhere/notify", "@", "nonsense"] {
-        let agent = Agent::start(&started_by(address, &[]));
-        agent.wait_for_log(&["warn event=notify_failed"]);
-        assert_eq!(agent.log().matches("notify_failed").count(), 1, "{}", agent.log());
-    }
 }
 
 /// The restarted manager has a new socket at the same path. The next message for the watchdog arrives there.

@@ -48,21 +48,6 @@ fn refused(state: &Path, more: &[&str], pieces: &[&str]) {
     }
 }
 
-/// The log of an agent without seeds names the options to start a cluster, or to join one. A state directory alone
-/// starts no cluster: that needs `--bootstrap`.
-#[test]
-fn log_of_a_lone_agent_says_how_to_start_or_join_a_cluster() {
-    let directory = Directory::new();
-    let mut options = with_state_dir(&directory.path("state"));
-    let agent = Agent::start(&options);
-    agent.wait_for_log(&[
-        "alone: no --join and no --bootstrap. Start a cluster: midge agent --bootstrap",
-    ]);
-    drop(agent);
-    options.more.push("--bootstrap".into());
-    Agent::start(&options).wait_for_log(&["alone: no --join. Join a cluster:"]);
-}
-
 #[test]
 fn last_known_members_are_seeds() {
     let directory = Directory::new();

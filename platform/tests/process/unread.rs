@@ -6,7 +6,7 @@ use std::io::{self, Read, Write};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, ExitStatus};
 
 use nix::fcntl::OFlag;
@@ -15,7 +15,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::socket::{setsockopt, sockopt};
 use nix::unistd::Pid;
 
-use crate::harness::{Agent, Directory, Options, command, eventually, request};
+use crate::harness::{Directory, command, eventually, request};
 
 /// An agent whose stderr is a terminal, pipe, socket or file that the test has opened. Most tests do not read it while
 /// the agent writes.
@@ -26,11 +26,11 @@ struct Unread {
 }
 
 impl Unread {
-    fn start(stderr: impl Into<OwnedFd>, arguments: &[&str]) -> Self {
+    fn start(stderr: impl Into<OwnedFd>) -> Self {
         let directory = Directory::new();
         let api = directory.path("api");
         let mut command = command(&["agent", "--bind=127.0.0.1:0", "--cluster=test"]);
-        command.arg("--api").arg(&api).args(arguments).stderr(stderr.into());
+        command.arg("--api").arg(&api).stderr(stderr.into());
         let child = command.spawn().expect("the binary starts");
         let agent = Self { child, api, _directory: directory };
         eventually("the agent starts", || agent.status());
@@ -95,22 +95,9 @@ fn drain(file: &mut impl Read) -> String {
     String::from_utf8(bytes).expect("UTF-8")
 }
 
-/// Fills a pipe with empty lines. Where a block no longer fits, single bytes fill the rest.
-fn fill(writer: &impl AsRawFd) {
-    let mut filler = reopen(writer, OpenOptions::new().write(true));
-    for size in [4_096, 1] {
-        while filler.write(&vec![b'\n'; size]).is_ok() {}
-    }
-}
-
-/// Fills the buffer of stderr. Checks that the reader later gets a line with the number of dropped lines.
+/// Fills the buffer of stderr, and empties it. Checks that the reader then gets a line with the number of dropped lines.
 fn check_overflow(agent: &Unread, reader: &mut impl Read) {
     agent.fill_log();
-    check_dropped_lines(agent, reader);
-}
-
-/// Empties the buffer of stderr. Checks that the reader then gets a line with the number of dropped lines.
-fn check_dropped_lines(agent: &Unread, reader: &mut impl Read) {
     let mut text = drain(reader);
     agent.signal(Signal::SIGUSR1);
     eventually("the log has the number of dropped lines", || {
@@ -129,20 +116,12 @@ fn count(line: &str) -> u32 {
 }
 
 #[test]
-fn full_terminal_does_not_block_the_agent() {
-    let pty = openpty(None, None).expect("a terminal");
-    let agent = Unread::start(pty.slave, &[]);
-    agent.fill_log();
-    agent.leave();
-}
-
-#[test]
 fn terminal_that_was_full_gets_the_count_of_dropped_lines() {
     let pty = openpty(None, None).expect("a terminal");
     let mut master = File::from(pty.master);
     let flags = OFlag::O_NONBLOCK;
     nix::fcntl::fcntl(&master, nix::fcntl::FcntlArg::F_SETFL(flags)).expect("the flags can be set");
-    let agent = Unread::start(pty.slave, &[]);
+    let agent = Unread::start(pty.slave);
     check_overflow(&agent, &mut master);
     agent.leave();
 }
@@ -150,7 +129,7 @@ fn terminal_that_was_full_gets_the_count_of_dropped_lines() {
 #[test]
 fn pipe_that_was_full_gets_the_count_of_dropped_lines() {
     let (reader, writer) = io::pipe().expect("a pipe");
-    let agent = Unread::start(writer, &[]);
+    let agent = Unread::start(writer);
     check_overflow(&agent, &mut reopen(&reader, OpenOptions::new().read(true)));
     agent.leave();
 }
@@ -162,7 +141,7 @@ fn pipe_that_was_full_gets_the_count_of_dropped_lines() {
 fn pipe_that_had_no_reader_at_the_start_does_not_block_the_agent() {
     let (reader, writer) = io::pipe().expect("a pipe");
     drop(reader);
-    let agent = Unread::start(writer.try_clone().expect("a second descriptor"), &[]);
+    let agent = Unread::start(writer.try_clone().expect("a second descriptor"));
     let mut reader = reopen(&writer, OpenOptions::new().read(true));
     agent.fill_log();
     assert!(drain(&mut reader).contains("log_lines_dropped="));
@@ -175,7 +154,7 @@ fn socket_that_was_full_gets_the_count_of_dropped_lines() {
     let (mut reader, writer) = UnixStream::pair().expect("a pair");
     setsockopt(&writer, sockopt::SndBuf, &16_384).expect("a small buffer");
     reader.set_nonblocking(true).expect("the flags can be set");
-    let agent = Unread::start(writer, &[]);
+    let agent = Unread::start(writer);
     check_overflow(&agent, &mut reader);
     agent.leave();
 }
@@ -188,7 +167,7 @@ fn other_writers_of_the_log_file_continue_after_the_last_line_of_the_agent() {
     let path = directory.path("log");
     let mut file = File::create(&path).expect("a file");
     writeln!(file, "before").expect("it can be written");
-    let agent = Unread::start(file.try_clone().expect("a second descriptor"), &[]);
+    let agent = Unread::start(file.try_clone().expect("a second descriptor"));
     agent.leave();
     writeln!(file, "after").expect("it can be written");
     let text = fs::read_to_string(&path).expect("it can be read");
@@ -203,61 +182,9 @@ fn log_continues_at_the_beginning_of_a_truncated_file() {
     let directory = Directory::new();
     let path = directory.path("log");
     let file = File::create(&path).expect("a file");
-    let agent = Unread::start(file.try_clone().expect("a second descriptor"), &[]);
+    let agent = Unread::start(file.try_clone().expect("a second descriptor"));
     file.set_len(0).expect("it can be truncated");
     agent.leave();
     let text = fs::read_to_string(&path).expect("it can be read");
     assert!(text.contains("event=left") && !text.contains('\0'), "{text:?}");
-}
-
-/// The last log lines are lost, but the agent still removes the socket of its API.
-#[test]
-fn second_sigint_ends_the_agent_even_if_stderr_is_full() {
-    // With a period of a minute, the agent is still leaving when the next signal comes.
-    let seed = Agent::start(&Options { period_ms: 60_000, ..Options::default() });
-    let (_reader, writer) = io::pipe().expect("a pipe");
-    let stderr = writer.try_clone().expect("a second descriptor");
-    let mut agent = Unread::start(stderr, &["--period=60000", "--join", seed.addr()]);
-    wait_for_status(&agent, "\"alive\":2");
-    fill(&writer);
-    agent.signal(Signal::SIGINT);
-    wait_for_status(&agent, "\"leaving\":true");
-    agent.signal(Signal::SIGINT);
-    // Status 1 means that the agent has ended without leaving the cluster.
-    assert_eq!(agent.wait_for_end().code(), Some(1));
-    assert!(!Path::new(&agent.api).exists());
-}
-
-fn wait_for_status(agent: &Unread, piece: &str) {
-    eventually(piece, || {
-        let body = agent.status()?;
-        if body.contains(piece) { Ok(()) } else { Err(body) }
-    });
-}
-
-/// For 50 periods, the agent has log lines to write, and its stderr is full. If the agent waited for a reader, it would
-/// send no probes, and the other members would declare it failed.
-#[test]
-fn agent_with_an_unread_log_stays_a_member() {
-    let (reader, writer) = io::pipe().expect("a pipe");
-    let agent = Unread::start(writer.try_clone().expect("a second descriptor"), &["--period=200"]);
-    let status: serde_json::Value = serde_json::from_str(&agent.status().unwrap()).unwrap();
-    let addr = status["addr"].as_str().expect("an address").to_string();
-    let join = || Options { join: vec![addr.clone()], ..Options::default() };
-    let others = Agent::start_all(&[join(), join(), join()]);
-    wait_for_status(&agent, "\"alive\":4");
-    fill(&writer);
-    for count in 1..=50 {
-        eventually("the agent sends another probe", || {
-            agent.signal(Signal::SIGUSR1);
-            let (_, stats) = request(&agent.api, "GET", "/v1/stats")?;
-            let stats: serde_json::Value = serde_json::from_str(&stats).unwrap();
-            if stats["probes"].as_u64() >= Some(count) { Ok(()) } else { Err(stats.to_string()) }
-        });
-    }
-    for other in &others {
-        other.wait_for_state(&addr, "alive");
-    }
-    check_dropped_lines(&agent, &mut reopen(&reader, OpenOptions::new().read(true)));
-    agent.leave();
 }

@@ -31,7 +31,13 @@ pub(super) fn run(settings: &Settings, memory: &mut Memory) -> Result<bool, NoAp
     let api = ApiServer::new(&driver, buffers)?;
     services.log_start(&driver, api.path);
     let Settings { commands, publish_interval, environment, .. } = *settings;
-    let programs = programs::Settings { commands, publish_interval, environment, api: api.path, token: PROGRAM };
+    let programs = programs::Settings {
+        commands,
+        publish_interval,
+        environment,
+        api: api.path,
+        token: PROGRAM,
+    };
     let children = Children::new(&programs, outputs);
     let mut process =
         Process { services, api, children, manager: Manager::new(settings.environment) };

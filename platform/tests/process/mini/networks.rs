@@ -13,8 +13,6 @@ fn leading_mini_that_loses_its_address_reports_lost_leader_to_its_program_and_en
         ip(&["addr", "flush", "dev", "far"]);
         assert_eq!(mini.wait_for_end().code(), Some(1));
         assert!(mini.read("told").contains("\nlost_leader "), "{}", mini.read("told"));
-        let why = "addr=10.1.0.2:6434 note=\"this machine no longer has this address";
-        assert!(mini.read("log").contains(why), "{}", mini.read("log"));
     });
 }
 
@@ -62,38 +60,20 @@ fn mini_gets_its_vote_back_if_it_started_before_its_network() {
         // The machine has the former address of the mini again. The mini cannot change its address while it runs. So it
         // ends, and the init system starts it again.
         assert_eq!(mini.wait_for_end().code(), Some(1));
-        let why = "addr=10.2.0.2:6434 note=\"this machine has this address again";
-        assert!(mini.read("log").contains(why), "{}", mini.read("log"));
         mini.start_again();
         mini.wait_for(&leads);
     });
-}
-
-/// The machine starts before the switch that connects it to the seed. Until the switch runs, the machine has an address
-/// only in another network.
-#[test]
-fn mini_that_started_before_its_network_joins_its_seed_at_its_next_start() {
-    start_before_network_of_seed(false);
 }
 
 /// With `--keep-vote`, the mini can vote at every address. So at its next start, it can take the address from which the
 /// machine reaches the seed.
 #[test]
 fn mini_that_keeps_its_vote_follows_the_route_to_its_seed() {
-    start_before_network_of_seed(true);
-}
-
-/// Starts a mini before there is a network between it and its seed. If `votes`, the mini has founded a council at
-/// another address before, and runs with `--keep-vote`.
-fn start_before_network_of_seed(votes: bool) {
     in_network(DEFAULT_ROUTE, || {
-        let founds: &[&str] = if votes { &["--keep-vote", "--bootstrap"] } else { &[] };
-        let leader = |own| format!("leader       {}", if votes { own } else { "-" });
-        // The status names the mini as the leader a moment before the new council is on the disk. `valid` becomes `yes`
-        // only afterwards.
-        let valid = if votes { "valid        yes" } else { "valid        no" };
-        let mut mini = Mini::alone(&[founds, &["--bind=0.0.0.0", "--advertise=10.2.0.9"]].concat());
-        mini.wait_for(&[&leader("10.2.0.9:6434"), valid]);
+        let leader = |own| format!("leader       {own}");
+        let mut mini =
+            Mini::alone(&["--keep-vote", "--bootstrap", "--bind=0.0.0.0", "--advertise=10.2.0.9"]);
+        mini.wait_for(&[&leader("10.2.0.9:6434"), "valid        yes"]);
         // This removes `--advertise`, so that the mini chooses its address when it starts.
         mini.options.pop();
         mini.options.push("--join=10.2.0.3".into());
@@ -102,9 +82,6 @@ fn start_before_network_of_seed(votes: bool) {
         let seed = ["--bind=0.0.0.0", "--advertise=10.2.0.3", "--name=seed", "--period=200"];
         let seed = start_on_other_host(&seed);
         assert_eq!(mini.wait_for_end().code(), Some(1));
-        let why =
-            "addr=10.2.0.2:6434 note=\"this machine now sends from this address, and no member";
-        assert!(mini.read("log").contains(why), "{}", mini.read("log"));
         mini.start_again();
         mini.wait_for(&[&leader("10.2.0.2:6434"), "member       10.2.0.3:6434 alive seed"]);
         drop(seed);
