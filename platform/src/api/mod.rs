@@ -20,6 +20,7 @@ pub mod events;
 pub(crate) mod clock;
 pub(crate) mod dump;
 pub(crate) mod memory;
+pub(crate) mod types;
 pub(crate) mod server;
 pub(crate) mod socket;
 

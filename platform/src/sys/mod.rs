@@ -6,6 +6,8 @@ pub(crate) mod files;
 pub(crate) mod group;
 pub(crate) mod helper;
 pub(crate) mod image;
+#[allow(dead_code)]
+pub(crate) mod json;
 pub(crate) mod lines;
 pub(crate) mod logger;
 pub mod monotonic;
