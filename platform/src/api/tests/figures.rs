@@ -285,7 +285,7 @@ fn documentation_explains_every_metric() {
     for line in document.lines().filter(|line| line.starts_with("| `")) {
         let cells: Vec<&str> = line.split(" | ").collect();
         let name = plain(cells[0].trim_start_matches("| "));
-        documented.insert(name.split('{').next().unwrap().to_string(), plain(cells[2]));
+        documented.insert(name.split('{').next().unwrap().to_string(), plain(cells[1]));
     }
     assert!(documented.keys().eq(meanings.keys()), "{documented:?}\n{meanings:?}");
     for (name, meaning) in meanings {
