@@ -1,10 +1,10 @@
 //! Counts sections by type.
 
-use midge::wire::{Datagram, PartSection, Section, kind};
+use midge::wire::{Datagram, Section, kind};
 use midge::{council, lock, message};
 
 /// All types of sections, with their names.
-pub const SECTIONS: [(u8, &str); 25] = [
+pub const SECTIONS: [(u8, &str); 20] = [
     (kind::PING, "ping"),
     (kind::ACK, "ack"),
     (kind::PING_REQ, "ping-req"),
@@ -18,12 +18,7 @@ pub const SECTIONS: [(u8, &str); 25] = [
     (kind::BUCKETS, "buckets"),
     (kind::REFUSED, "refused"),
     (kind::LOCK_REQUEST, "lock-request"),
-    (kind::LOCK_ANSWER, "lock-answer"),
-    (kind::LOCK_GRANT, "lock-grant"),
-    (kind::LOCK_PAGE_REQUEST, "lock-page-request"),
-    (kind::LOCK_PAGE, "lock-page"),
-    (kind::LOCK_OVERVIEW_REQUEST, "lock-overview-request"),
-    (kind::LOCK_OVERVIEW, "lock-overview"),
+    (kind::LOCK_NOTE, "lock-note"),
     (kind::MESSAGE_CONNECT, "message-connect"),
     (kind::MESSAGE_ACCEPT, "message-accept"),
     (kind::MESSAGE_CHUNK, "message-chunk"),
@@ -70,7 +65,7 @@ impl Tally {
         for section in datagram.sections() {
             let is_valid = match section {
                 Section::Unknown(kind, _) => datagram.part_section(kind).is_some_and(|it| {
-                    council::Section::decode(&it).is_some() || is_valid_lock_or_message_section(it)
+                    council::Section::decode(&it).is_some() || lock::Section::decode(&it).is_some() || message::Section::decode(&it).is_some()
                 }),
                 _ => true,
             };
@@ -89,13 +84,4 @@ impl Tally {
     pub fn counts(&self) -> impl Iterator<Item = u64> {
         self.0.into_iter()
     }
-}
-
-/// Whether this is a well-formed section of locks or messages. A lock request or a lock answer with an empty list
-/// counts as malformed, because `explain` finds no field in it.
-fn is_valid_lock_or_message_section(section: PartSection<'_>) -> bool {
-    let mut is_valid = false;
-    lock::explain(&section, &mut |_| is_valid = true);
-    message::explain(&section, &mut |_| is_valid = true);
-    is_valid
 }

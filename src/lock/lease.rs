@@ -8,6 +8,8 @@
 //! both ([`Promise`]). So if both nodes have bounded clocks, the lock has only one holder at a time, even if the
 //! bounded clocks are wrong, or the monotonic ones.
 
+use serde::{Deserialize, Serialize};
+
 use super::{Rule, Rules};
 use crate::council::{Constants, LeaseEnd, Now, Promise};
 use crate::time::{Duration, Instant, TimeWindow};
@@ -21,28 +23,32 @@ const LEASE_NS: i64 = LEASE.as_micros() as i64 * 1_000;
 const WIDEST_NS: u64 = LEASE_NS as u64 / 4;
 
 /// When a node sent a request, on its own clocks. The answer repeats this stamp.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Stamp {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stamp {
     /// The life in which the node sent the request. In a later life, the node may have another clock, so `sent` has no
     /// meaning there.
     pub(super) life: u32,
+    #[serde(rename = "sent_us")]
     pub(super) sent: Instant,
     /// The earliest true time at which the node can have sent the request, in Unix nanoseconds; 0 = unknown.
-    pub(super) earliest_ns: i64,
+    pub(super) earliest_ns: u64,
 }
 
 impl Stamp {
     pub(super) const NONE: Self = Self { life: 0, sent: Instant::ZERO, earliest_ns: 0 };
 
     pub(super) fn new(life: u32, now: &Now) -> Self {
-        let earliest_ns = window(now).map_or(0, TimeWindow::earliest_ns);
+        let earliest_ns = window(now).map_or(0, |it| it.earliest_ns().cast_unsigned());
         Self { life, sent: now.mono, earliest_ns }
     }
 
     /// When the lease ends for the holder. `length` is how long it lasts on the holder's monotonic clock.
     pub(super) fn lease_end(&self, length: Duration) -> LeaseEnd {
-        let true_ns =
-            if self.earliest_ns == 0 { 0 } else { self.earliest_ns.saturating_add(LEASE_NS) };
+        let true_ns = if self.earliest_ns == 0 {
+            0
+        } else {
+            self.earliest_ns.cast_signed().saturating_add(LEASE_NS)
+        };
         LeaseEnd { true_ns, mono: self.sent + length }
     }
 }

@@ -1,14 +1,13 @@
 //! [`Holder`] requests locks, and [`Leader`] grants them. A node that leads sends its own requests to itself.
 
-use super::codec::{LockOverview, SECTION_TYPES};
-use super::overviews::{Overview, Overviews};
-use super::{AcquireError, Claim, Entry, Held, Holder, Leader, LockEvent, LockId, Rules};
+use super::overview::{Overview, Overviews};
+use super::section::{LockOverview, Section};
+use super::{AcquireError, Claim, Held, Holder, Leader, LockEvent, LockId, Rules};
 use crate::address::Address;
 use crate::council::Now;
 use crate::limits::MTU_BYTES;
 use crate::time::Instant;
-use crate::wire::codec::{Reader, Token};
-use crate::wire::{Builder, PartSection};
+use crate::wire::{Builder, PartSection, Token};
 
 /// The locks that a node holds or waits for. While the node leads, it also keeps the table of all locks here.
 ///
@@ -109,12 +108,7 @@ impl<const L: usize, const M: usize> Locks<L, M> {
 
     /// Whether a page has come since the last call.
     pub fn has_new_overview(&mut self) -> bool {
-        self.overviews.take_new_page()
-    }
-
-    /// All leases and waiting requests that this node knows as the leader.
-    pub fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
-        self.leader.entries()
+        core::mem::take(&mut self.overviews.is_new)
     }
 
     /// See [`Leader::needs_version`].
@@ -136,11 +130,10 @@ impl<const L: usize, const M: usize> Locks<L, M> {
         from: Address,
         section: &PartSection<'_>,
     ) {
-        if SECTION_TYPES.contains(&section.kind())
-            && !self.leader.handle_section(now, claim, from, section)
-        {
-            self.holder.handle_section(now, section);
-            self.overviews.handle_section(now.mono, section);
+        if let Some(section) = Section::decode(section) {
+            self.leader.handle_section(now, claim, from, &section);
+            self.holder.handle_section(now, &section);
+            self.overviews.handle_section(now.mono, &section);
         }
     }
 
@@ -187,7 +180,7 @@ impl<const L: usize, const M: usize> Locks<L, M> {
     /// takes this time into account.
     #[must_use]
     pub fn poll_timeout(&self) -> Instant {
-        let overviews = self.overviews.poll_timeout(self.holder.leader().is_some());
+        let overviews = self.holder.leader().map_or(Instant::FAR_FUTURE, |_| self.overviews.due());
         self.holder.poll_timeout().min(self.leader.poll_timeout()).min(overviews)
     }
 
@@ -198,16 +191,16 @@ impl<const L: usize, const M: usize> Locks<L, M> {
             let first = self.leader.destination(now.mono);
             let to = first
                 .or_else(|| self.holder.destination(now.mono))
-                .or_else(|| self.overviews.destination(now.mono, self.holder.leader()))?;
+                .or_else(|| self.holder.leader().filter(|_| self.overviews.due() <= now.mono))?;
             if to != self.own {
                 return Some(to);
             }
             let mut buffer = [0; MTU_BYTES];
             let mut builder = Builder::new(&mut buffer);
             self.write_section(now, &mut builder);
-            let mut reader = Reader::new(builder.bytes());
-            let section = PartSection::new(reader.byte(), reader.bytes_with_length());
-            self.handle_section(now, claim, to, &section);
+            for section in PartSection::all_in(builder.bytes()) {
+                self.handle_section(now, claim, to, &section);
+            }
         }
     }
 

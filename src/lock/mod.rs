@@ -3,7 +3,7 @@
 //! - [`Leader`]: the table of all leases, at the leader
 //! - [`Holder`]: the locks that this node holds or waits for
 //! - [`Locks`]: both together. [`Node::with_locks`](crate::Node::with_locks) connects them to a node
-//! - `codec`: the sections that leader and holder exchange
+//! - [`Section`]: what they send each other
 //!
 //! A single node takes a lock:
 //!
@@ -36,23 +36,29 @@
 //! assert!(locks.release(now, backup));
 //! ```
 
-pub(crate) mod codec;
 mod holder;
 mod leader;
 mod lease;
 mod locks;
-mod overviews;
+mod overview;
 mod rules;
+mod section;
+mod table;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
-pub use codec::{LockOverview, LockUser, SECTION_TYPES, explain};
-pub use holder::{AcquireError, Held, Holder, LockEvent, LockId, Refusal};
-pub use leader::{Claim, Entry, Leader};
+pub use holder::{AcquireError, Held, LockEvent, LockId, Refusal};
 pub use lease::LEASE;
 pub use locks::Locks;
-pub use overviews::Overview;
-pub use rules::{Rule, Rules};
+pub use overview::Overview;
+pub use section::{LockOverview, LockUser, Section};
+#[doc(hidden)]
+pub use {
+    holder::Holder,
+    leader::{Claim, Leader},
+    rules::{Rule, Rules},
+};
 
 use heapless::String;
 

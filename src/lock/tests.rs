@@ -11,12 +11,12 @@ use crate::limits::MTU_BYTES;
 use crate::rng::Rng;
 use crate::rules::mutation::{assert_needed, rules};
 use crate::time::Instant;
-use crate::wire::codec::Reader;
-use crate::wire::{Builder, PartSection};
+use crate::wire::{Builder, Items, PartSection, take};
 
 mod holders;
 mod leaders;
 mod requests;
+mod sections;
 
 const LEASE_MS: u64 = LEASE.as_millis();
 
@@ -24,9 +24,14 @@ fn address(at: usize) -> Address {
     Address::v4([10, 0, 0, at as u8 + 1], 6434)
 }
 
-fn decode(section: &[u8]) -> PartSection<'_> {
-    let mut reader = Reader::new(section);
-    PartSection::new(reader.byte(), reader.bytes_with_length())
+fn try_decode(bytes: &[u8]) -> Option<Section<'_>> {
+    let mut body = bytes;
+    let (kind, _length): (u8, u16) = take(&mut body)?;
+    Section::decode(&PartSection::new(kind, body))
+}
+
+fn decode(bytes: &[u8]) -> Section<'_> {
+    try_decode(bytes).expect("a valid section")
 }
 
 struct Cluster {
@@ -140,9 +145,8 @@ impl Cluster {
             let section = decode(builder.bytes());
             let claim = self.claim(to);
             let (leader, holder) = &mut self.nodes[to];
-            let is_known = leader.handle_section(now, claim.as_ref(), address(from), &section)
-                || holder.handle_section(now, &section);
-            assert!(is_known);
+            leader.handle_section(now, claim.as_ref(), address(from), &section);
+            holder.handle_section(now, &section);
         }
         has_sent
     }

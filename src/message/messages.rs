@@ -3,15 +3,14 @@
 use heapless::Vec;
 
 use super::call::{CallError, CallId, Outcome};
-use super::codec::{Chunk, Connect, Content, Reply, SECTION_TYPES, Status};
-use super::receiver::{AnswerError, Reaction, Received, Receiver, RequestId};
+use super::receiver::{AnswerError, Received, Receiver, RequestId};
+use super::section::{Ack, Content, Section, Status};
 use super::sender::Sender;
 use super::{Kind, Rules};
 use crate::address::Address;
 use crate::limits::{MESSAGE_REPLIES, MTU_BYTES};
 use crate::rng::mix;
 use crate::time::{Duration, Instant};
-use crate::wire::codec::Reader;
 use crate::wire::{Builder, PartSection};
 
 /// The requests that a node sends and receives, and their answers.
@@ -27,7 +26,7 @@ pub struct Messages<const P: usize, const M: usize, const C: usize> {
     sender: Sender<M, C>,
     receiver: Receiver<P>,
     /// Replies that acknowledge a chunk or accept a connection. The answers to requests are in `receiver`.
-    replies: Vec<(Address, Reply), MESSAGE_REPLIES>,
+    replies: Vec<(Address, Section<'static>), MESSAGE_REPLIES>,
 }
 
 impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {
@@ -73,7 +72,7 @@ impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {
         message: &[u8],
         timeout: Duration,
     ) -> Result<CallId, CallError> {
-        self.sender.call(now, Kind::Send, [Address::NONE], message, timeout)
+        self.call(now, Kind::Send, &mut core::iter::empty(), message, timeout)
     }
 
     /// Sends a request to each of these members. [`poll_outcome`](Self::poll_outcome) returns the answers.
@@ -87,21 +86,29 @@ impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {
         message: &[u8],
         timeout: Duration,
     ) -> Result<CallId, CallError> {
-        self.sender.call(now, Kind::Broadcast, members, message, timeout)
+        self.call(now, Kind::Broadcast, &mut members.into_iter(), message, timeout)
     }
 
-    /// Like [`broadcast`](Self::broadcast), but the request is for the drivers of the members, such as their agents.
+    /// Sends a request of any kind. One to the leader ignores `members`.
     ///
     /// # Errors
     /// A [`CallError`]; nothing has changed.
-    pub fn ask_drivers(
+    pub fn call(
         &mut self,
         now: Instant,
-        members: impl IntoIterator<Item = Address>,
+        kind: Kind,
+        members: &mut dyn Iterator<Item = Address>,
         message: &[u8],
         timeout: Duration,
     ) -> Result<CallId, CallError> {
-        self.sender.call(now, Kind::Driver, members, message, timeout)
+        let leader = &mut core::iter::once(Address::NONE);
+        self.sender.call(
+            now,
+            kind,
+            if kind == Kind::Send { leader } else { members },
+            message,
+            timeout,
+        )
     }
 
     /// Gives up a request of this node. Receivers may have taken the request already.
@@ -136,7 +143,7 @@ impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {
         self.receiver.poll_request(false)
     }
 
-    /// The next request for the driver of this node. Nodes send such requests with [`ask_drivers`](Self::ask_drivers).
+    /// The next request for the driver of this node.
     pub fn poll_driver_request(&mut self) -> Option<Received<'_>> {
         self.receiver.poll_request(true)
     }
@@ -151,7 +158,7 @@ impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {
         request: &RequestId,
         message: &[u8],
     ) -> Result<(), AnswerError> {
-        self.receiver.answer(now, request, Reaction::Answer, message)
+        self.receiver.answer(now, request, Content::Answer { token: request.token }, message)
     }
 
     /// Tells the sender of a request that the program has failed.
@@ -159,7 +166,7 @@ impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {
     /// # Errors
     /// An [`AnswerError`]; nothing has changed.
     pub fn fail(&mut self, now: Instant, request: &RequestId) -> Result<(), AnswerError> {
-        self.receiver.answer(now, request, Reaction::Fail, &[])
+        self.receiver.answer(now, request, Content::Failed, &[])
     }
 
     /// Gives a request back, for example because this node no longer leads. The sender then sends it again. So call
@@ -168,15 +175,16 @@ impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {
     /// # Errors
     /// An [`AnswerError`]; nothing has changed.
     pub fn decline(&mut self, now: Instant, request: &RequestId) -> Result<(), AnswerError> {
-        self.receiver.answer(now, request, Reaction::Decline, &[])
+        self.receiver.answer(now, request, Content::Declined, &[])
     }
 
     /// Whether the section is a part of a request to this node's driver, or of an answer to a request of this driver.
     pub(crate) fn is_for_driver(&self, section: &PartSection<'_>) -> bool {
-        Chunk::read(section).is_some_and(|chunk| match chunk.content {
-            Content::Request(kind, _) => kind == Kind::Driver,
-            _ => self.sender.is_from_driver(chunk.id),
-        })
+        let Some(Section::Chunk(chunk)) = Section::decode(section) else { return false };
+        match chunk.content.as_request() {
+            Some((kind, _)) => kind == Kind::Driver,
+            None => self.sender.is_from_driver(chunk.id),
+        }
     }
 
     /// Handles a section from a member. `leadership` is the fencing token of this node; `None` unless the node leads
@@ -188,33 +196,28 @@ impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {
         from: Address,
         section: &PartSection<'_>,
     ) {
-        if !SECTION_TYPES.contains(&section.kind()) {
-            return;
-        }
-        let reply = if let Some(connect) = Connect::read(section) {
-            Some(self.receiver.handle_connect(now, from, connect))
-        } else if let Some(chunk) = Chunk::read(section) {
-            match chunk.content {
-                Content::Request(kind, left_ms) => {
-                    let deadline = now + Duration::from_millis(left_ms.into());
-                    let request = (kind, deadline);
-                    Some(self.receiver.handle_request(now, leadership, from, request, &chunk))
-                }
-                _ => Some(self.sender.handle_answer(now, from, &chunk)),
+        let Some(section) = Section::decode(section) else { return };
+        // If there is no room for a reply, the other node sends its section again.
+        match section {
+            Section::Connect(connect) => {
+                let accept = self.receiver.handle_connect(now, from, connect);
+                let _ = self.replies.push((from, Section::Accept(accept)));
             }
-        } else {
-            match Reply::read(section) {
-                Some(Reply::Ack(id, Status::Answer(chunks))) => {
-                    self.receiver.handle_ack(now, from, id, chunks);
-                }
-                Some(reply) => self.sender.handle_reply(now, from, reply),
-                None => {}
+            Section::Chunk(chunk) => {
+                let status = match chunk.content.as_request() {
+                    Some((kind, waits_ms)) => {
+                        let request = (kind, now + Duration::from_millis(waits_ms.into()));
+                        self.receiver.handle_request(now, leadership, from, request, &chunk)
+                    }
+                    None => Status::Answer(self.sender.handle_answer(now, from, &chunk)),
+                };
+                let _ = self.replies.push((from, Section::Ack(Ack { id: chunk.id, status })));
             }
-            None
-        };
-        if let Some(reply) = reply {
-            // If there is no room for the reply, the other node sends its section again.
-            let _ = self.replies.push((from, reply));
+            Section::Accept(accept) => self.sender.handle_accept(now, from, accept),
+            Section::Ack(Ack { id, status: Status::Answer(chunks) }) => {
+                self.receiver.handle_ack(now, from, id, chunks);
+            }
+            Section::Ack(ack) => self.sender.handle_ack(now, from, ack),
         }
         self.sender.update(now);
     }
@@ -277,9 +280,7 @@ impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {
             let mut buffer = [0; MTU_BYTES];
             let mut builder = Builder::new(&mut buffer);
             self.write_section(now, &mut builder);
-            let mut reader = Reader::new(builder.bytes());
-            while !reader.is_empty() {
-                let section = PartSection::new(reader.byte(), reader.bytes_with_length());
+            for section in PartSection::all_in(builder.bytes()) {
                 self.handle_section(now, leadership, to, &section);
             }
         }

@@ -7,7 +7,7 @@
 //! - `call`: what a program gets for its request
 //! - `receiver`: the requests that this node receives
 //! - `transfer`: a message on its way, in chunks
-//! - `codec`: how datagrams encode messages; [`explain()`] names the fields
+//! - [`Section`]: what nodes send each other
 //!
 //! In this example, a single node leads, and answers its own request:
 //!
@@ -49,23 +49,22 @@
 //! ```
 
 mod call;
-mod codec;
-mod explain;
 mod messages;
 mod receiver;
 mod request;
 mod rules;
+mod section;
 mod sender;
 #[cfg(test)]
 mod tests;
 mod transfer;
 
 pub use call::{Answer, CallError, CallId, Failure, Outcome};
-pub use codec::{SECTION_TYPES, encode_again};
-pub use explain::explain;
 pub use messages::Messages;
 pub use receiver::{AnswerError, Received, RequestId};
+#[doc(hidden)]
 pub use rules::{Rule, Rules};
+pub use section::Section;
 
 /// Whom a request is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -2,7 +2,7 @@
 
 use heapless::Vec;
 
-use super::codec::{Chunk, Connect, ConnectionId, Content, Id, NO_ROOM, Reply, Status};
+use super::section::{Accept, Chunk, Connect, ConnectionId, Content, Id, NO_ROOM, Section, Status};
 use super::sender::WINDOW;
 use super::transfer::{Arrival, Transmission};
 use super::{Kind, Rule, Rules};
@@ -29,7 +29,7 @@ pub(super) const TRIES_MAX: u8 = 10;
 pub struct RequestId {
     from: Address,
     id: Id,
-    token: u64,
+    pub(super) token: u64,
 }
 
 /// A request that this node has taken.
@@ -57,15 +57,6 @@ pub enum AnswerError {
     Busy,
 }
 
-/// What a program does with a request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reaction {
-    Answer,
-    /// The program has done nothing, so the sender may send the request again.
-    Decline,
-    Fail,
-}
-
 /// What became of the request with a given number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Past {
@@ -76,7 +67,7 @@ enum Past {
     Refused,
 }
 
-/// A connection from another node: see rule 1 of `docs/messages.md`.
+/// A connection from another node: see rule 1.
 #[derive(Clone, Copy, Debug)]
 struct Connection {
     from: Address,
@@ -129,7 +120,7 @@ impl Connection {
 #[derive(Debug)]
 struct Departure {
     request: RequestId,
-    reaction: Reaction,
+    content: Content,
     transmission: Transmission,
     len: usize,
     bytes: [u8; MESSAGE_BYTES],
@@ -138,7 +129,7 @@ struct Departure {
 impl Departure {
     const FREE: Self = Self {
         request: RequestId { from: Address::NONE, id: Id::NONE, token: 0 },
-        reaction: Reaction::Answer,
+        content: Content::Send { waits_ms: 0 },
         transmission: Transmission::NONE,
         len: 0,
         bytes: [0; MESSAGE_BYTES],
@@ -154,15 +145,6 @@ impl Departure {
 
     fn has_section(&self) -> bool {
         !self.is_free() && self.transmission.next_chunk().is_some()
-    }
-}
-
-const fn of_kind(values: &mut [bool; 3], kind: Kind) -> &mut bool {
-    let [send, broadcast, driver] = values;
-    match kind {
-        Kind::Send => send,
-        Kind::Broadcast => broadcast,
-        Kind::Driver => driver,
     }
 }
 
@@ -217,11 +199,11 @@ impl<const P: usize> Receiver<P> {
     }
 
     pub(super) const fn accept(&mut self, kind: Kind, is_accepted: bool) {
-        *of_kind(&mut self.accepted, kind) = is_accepted;
+        self.accepted[kind as usize] = is_accepted;
     }
 
     pub(super) const fn set_busy(&mut self, kind: Kind, is_busy: bool) {
-        *of_kind(&mut self.busy, kind) = is_busy;
+        self.busy[kind as usize] = is_busy;
     }
 
     /// Answers a node that asks for a connection. A node that already has a connection gets the id of this connection
@@ -231,35 +213,26 @@ impl<const P: usize> Receiver<P> {
         now: Instant,
         from: Address,
         connect: Connect,
-    ) -> Reply {
-        let sender = connect.sender;
-        let known = self.connections.iter().position(|it| it.from == from);
-        let replaced = match known {
-            Some(at) => self.connections.get(at).filter(|it| it.id.sender != sender).map(|_| at),
-            None if self.connections.is_full() => {
-                let idle_since = |at: &usize| self.connections.get(*at).map(|it| it.used_at);
-                let longest = (0..self.connections.len()).min_by_key(idle_since);
-                longest.filter(|at| idle_since(at).is_some_and(|it| now.since(it) >= IDLE_TIME))
-            }
-            None => None,
-        };
-        if let Some(at) = replaced {
-            self.connections.swap_remove(at);
-        }
-        let mut receiver = NO_ROOM;
-        if let Some(connection) = self.connections.iter_mut().find(|it| it.from == from) {
+    ) -> Accept {
+        let known = self.connections.iter_mut().find(|it| it.from == from);
+        if let Some(connection) = known.filter(|it| it.id.sender == connect.sender) {
             connection.used_at = now;
-            receiver = connection.id.receiver;
-        } else if !self.connections.is_full() {
-            if self.rules.contains(Rule::NewConnection) {
-                self.last_part = self.last_part.wrapping_add(1).max(1);
-            }
-            receiver = self.last_part;
-            let id = ConnectionId { sender, receiver };
-            // There is room.
-            let _ = self.connections.push(Connection::new(from, id, now));
+            return Accept { connect, receiver: connection.id.receiver };
         }
-        Reply::Accept(connect, receiver)
+        let all = &mut self.connections;
+        let mut replaced = all.iter().position(|it| it.from == from);
+        if replaced.is_none() && all.is_full() {
+            replaced = all.iter().position(|it| now.since(it.used_at) >= IDLE_TIME);
+        }
+        if let Some(at) = replaced {
+            all.swap_remove(at);
+        }
+        if self.rules.contains(Rule::NewConnection) {
+            self.last_part = self.last_part.wrapping_add(1).max(1);
+        }
+        let id = ConnectionId { sender: connect.sender, receiver: self.last_part };
+        let has_room = all.push(Connection::new(from, id, now)).is_ok();
+        Accept { connect, receiver: if has_room { id.receiver } else { NO_ROOM } }
     }
 
     /// Handles a chunk of a request. `request` is the kind and the deadline of this request. `leadership` is this
@@ -269,25 +242,13 @@ impl<const P: usize> Receiver<P> {
         now: Instant,
         leadership: Option<u64>,
         from: Address,
-        request: (Kind, Instant),
-        chunk: &Chunk<'_>,
-    ) -> Reply {
-        let status = self.take_chunk(now, leadership, from, request, chunk);
-        Reply::Ack(chunk.id, status)
-    }
-
-    fn take_chunk(
-        &mut self,
-        now: Instant,
-        leadership: Option<u64>,
-        from: Address,
         (kind, deadline): (Kind, Instant),
         chunk: &Chunk<'_>,
     ) -> Status {
         let (rules, number) = (self.rules, chunk.id.number);
-        let is_accepted = *of_kind(&mut self.accepted, kind);
-        let is_busy = *of_kind(&mut self.busy, kind);
-        // Rule 1 of `docs/messages.md`: a request must name a connection that this node has.
+        let is_accepted = self.accepted[kind as usize];
+        let is_busy = self.busy[kind as usize];
+        // Rule 1: a request must name a connection that this node has.
         let is_meant = |it: &&mut Connection| {
             it.from == from
                 && (it.id == chunk.id.connection || !rules.contains(Rule::MatchConnection))
@@ -298,7 +259,7 @@ impl<const P: usize> Receiver<P> {
         connection.used_at = now;
         let is_arriving = |it: &Arrival| it.id == chunk.id && it.from == from && !it.is_whole();
         let known = self.requests.iter().position(is_arriving);
-        // Rule 2 of `docs/messages.md`: this node takes no request twice.
+        // Rule 2: this node takes no request twice.
         match if known.is_some() { Past::New } else { connection.past(number, rules) } {
             Past::New => {}
             Past::Over => return NO_MORE_CHUNKS,
@@ -335,7 +296,7 @@ impl<const P: usize> Receiver<P> {
                 return NO_MORE_CHUNKS;
             }
         };
-        // Rule 3 of `docs/messages.md`: this node never takes a request that it has refused.
+        // Rule 3: this node never takes a request that it has refused.
         if rules.contains(Rule::RefuseForGood) {
             connection.end(number, true);
         }
@@ -360,12 +321,12 @@ impl<const P: usize> Receiver<P> {
         Some(Received { id, from, token, deadline, body: arrival.message() })
     }
 
-    /// Sends the reaction of a program. Only [`Reaction::Answer`] has a message.
+    /// Sends the reaction of a program. Only [`Content::Answer`] has a message.
     pub(super) fn answer(
         &mut self,
         now: Instant,
         request: &RequestId,
-        reaction: Reaction,
+        content: Content,
         message: &[u8],
     ) -> Result<(), AnswerError> {
         let free = self.answers.iter_mut().find(|place| place.is_free());
@@ -373,7 +334,7 @@ impl<const P: usize> Receiver<P> {
         let space = place.bytes.get_mut(..message.len()).ok_or(AnswerError::TooLong)?;
         space.copy_from_slice(message);
         place.len = message.len();
-        place.reaction = reaction;
+        place.content = content;
         place.transmission = Transmission::new(now, message.len());
         place.request = *request;
         Ok(())
@@ -435,13 +396,7 @@ impl<const P: usize> Receiver<P> {
         let Some(answer) = next else { return };
         let Some(index) = answer.transmission.next_chunk() else { return };
         answer.transmission.note_sent(now, index);
-        let RequestId { id, token, .. } = answer.request;
-        let content = match answer.reaction {
-            Reaction::Answer => Content::Answer(token),
-            Reaction::Decline => Content::Declined,
-            Reaction::Fail => Content::Failed,
-        };
         let message = answer.bytes.get(..answer.len).unwrap_or_default();
-        Chunk::of(id, content, message, index).encode(b);
+        Section::Chunk(Chunk::of(answer.request.id, answer.content, message, index)).encode(b);
     }
 }

@@ -1,7 +1,7 @@
 //! A request to one node, from its start to its answer or failure.
 
 use super::call::{CallId, Failure};
-use super::codec::Id;
+use super::section::Id;
 use super::transfer::Transmission;
 use super::{Kind, Rule, Rules};
 use crate::address::Address;

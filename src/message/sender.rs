@@ -3,10 +3,12 @@
 use heapless::Vec;
 
 use super::call::{Answer, CallError, CallId, Failure, Outcome};
-use super::codec::{Chunk, Connect, ConnectionId, Content, Id, NO_ROOM, Reply, Status};
 use super::receiver::TRIES_MAX;
 use super::request::{PAUSE, READY, Request, State};
-use super::transfer::{Arrival, CHUNK_BYTES, RETRY_MAX, Transmission};
+use super::section::{
+    Accept, Ack, CHUNK_BYTES, Chunk, Connect, ConnectionId, Content, Id, NO_ROOM, Section, Status,
+};
+use super::transfer::{Arrival, RETRY_MAX, Transmission};
 use super::{Kind, Rule, Rules};
 use crate::address::Address;
 use crate::limits::{CHUNKS_UNDER_WAY, MESSAGE_BYTES, TRANSFERS};
@@ -128,7 +130,7 @@ impl<const M: usize, const C: usize> Sender<M, C> {
         &mut self,
         now: Instant,
         kind: Kind,
-        receivers: impl IntoIterator<Item = Address>,
+        receivers: &mut dyn Iterator<Item = Address>,
         message: &[u8],
         timeout: Duration,
     ) -> Result<CallId, CallError> {
@@ -311,40 +313,31 @@ impl<const M: usize, const C: usize> Sender<M, C> {
         }
     }
 
-    pub(super) fn handle_reply(&mut self, now: Instant, from: Address, reply: Reply) {
-        match reply {
-            Reply::Accept(connect, receiver)
-                if connect.sender == self.part && connect.sent <= now =>
-            {
-                self.handle_accept(now, from, receiver, connect.sent);
+    pub(super) fn handle_ack(&mut self, now: Instant, from: Address, Ack { id, status }: Ack) {
+        let is_meant =
+            |it: &&mut Request| it.id == id && it.to == from && it.state == State::Sending;
+        let Some(request) = self.requests.iter_mut().find(is_meant) else { return };
+        let part = id.connection.receiver;
+        match status {
+            Status::Request(chunks) => {
+                if request.transmission.handle_ack(now, chunks) {
+                    (request.state, request.due) = (State::Delivered, now + CHECK_INTERVAL);
+                }
+                let since = request.transmission.started;
+                self.note_contact(from, part, since);
             }
-            // A late question for an earlier connection has replaced the present one.
-            Reply::Accept(..) if self.last_contact.receiver == from => {
-                self.last_contact = Contact::NONE
-            }
-            Reply::Accept(..) => {}
-            Reply::Ack(id, status) => {
-                let rules = self.rules;
-                let is_meant =
-                    |it: &&mut Request| it.id == id && it.to == from && it.state == State::Sending;
-                if let Some(request) = self.requests.iter_mut().find(is_meant) {
-                    let since = request.transmission.started;
-                    Self::handle_status(now, request, status, rules);
-                    let Contact { receiver, connection_part: part, .. } = self.last_contact;
-                    match status {
-                        Status::Request(_) => {
-                            self.note_contact(from, id.connection.receiver, since)
-                        }
-                        // The receiver has restarted, or has given up the connection.
-                        Status::NotConnected
-                            if (receiver, part) == (from, id.connection.receiver) =>
-                        {
-                            self.last_contact = Contact::NONE;
-                        }
-                        _ => {}
-                    }
+            Status::Answer(_) => {}
+            // The receiver has restarted, or has given up the connection.
+            Status::NotConnected => {
+                request.repeat(READY, self.rules);
+                if (self.last_contact.receiver, self.last_contact.connection_part) == (from, part) {
+                    self.last_contact = Contact::NONE;
                 }
             }
+            Status::NoHandler => request.state = State::Failed(Failure::NoHandler),
+            // The receiver never takes a request that it has refused (rule 3), so it may come again with a new number.
+            Status::Busy => request.pause(now, Failure::Busy),
+            Status::NotLeading => request.pause(now, Failure::NoLeader),
         }
     }
 
@@ -354,11 +347,18 @@ impl<const M: usize, const C: usize> Sender<M, C> {
         }
     }
 
-    /// Handles the answer to a [`Connect`] that this node sent at the instant `asked`. The answer does not count for
-    /// requests that began after `asked`: the receiver may have restarted in between, and have lost the connection.
-    ///
-    /// `receiver` is the receiver's part of the connection id, or [`NO_ROOM`].
-    fn handle_accept(&mut self, now: Instant, from: Address, receiver: u32, asked: Instant) {
+    /// The answer does not count for requests that began after the question: the receiver may have restarted in between,
+    /// and have lost the connection.
+    pub(super) fn handle_accept(&mut self, now: Instant, from: Address, accept: Accept) {
+        let Accept { connect, receiver } = accept;
+        if connect.sender != self.part || connect.sent_us > now.as_micros() {
+            // A late question for an earlier connection has replaced the present one.
+            if self.last_contact.receiver == from {
+                self.last_contact = Contact::NONE;
+            }
+            return;
+        }
+        let asked = Instant::from_micros(connect.sent_us);
         if receiver == NO_ROOM {
             let asking = self
                 .requests
@@ -382,34 +382,12 @@ impl<const M: usize, const C: usize> Sender<M, C> {
         }
     }
 
-    fn handle_status(now: Instant, request: &mut Request, status: Status, rules: Rules) {
-        match status {
-            Status::Request(chunks) => {
-                if request.transmission.handle_ack(now, chunks) {
-                    (request.state, request.due) = (State::Delivered, now + CHECK_INTERVAL);
-                }
-            }
-            Status::Answer(_) => {}
-            Status::NotConnected => request.repeat(READY, rules),
-            Status::NoHandler => request.state = State::Failed(Failure::NoHandler),
-            // The receiver never takes a request that it has refused (rule 3 of `docs/messages.md`). So this node may
-            // send the request again, under another number.
-            Status::Busy => request.pause(now, Failure::Busy),
-            Status::NotLeading => request.pause(now, Failure::NoLeader),
-        }
-    }
-
     pub(super) fn is_from_driver(&self, id: Id) -> bool {
         self.requests.iter().any(|request| request.id == id && request.kind == Kind::Driver)
     }
 
-    /// Handles a chunk of an answer. Returns the acknowledgement, which has no chunks if there is no room yet.
-    pub(super) fn handle_answer(
-        &mut self,
-        now: Instant,
-        from: Address,
-        chunk: &Chunk<'_>,
-    ) -> Reply {
+    /// Handles a chunk of an answer. Returns the chunks to acknowledge: none if there is no room yet.
+    pub(super) fn handle_answer(&mut self, now: Instant, from: Address, chunk: &Chunk<'_>) -> u16 {
         let checks_connection = self.rules.contains(Rule::MatchRequest);
         let is_meant = |it: &&mut Request| {
             matches!(it.state, State::Sending | State::Delivered)
@@ -417,10 +395,10 @@ impl<const M: usize, const C: usize> Sender<M, C> {
                 && (it.id == chunk.id || !checks_connection && it.id.number == chunk.id.number)
         };
         // This acknowledges all chunks, so the answering node stops sending them.
-        let over = Reply::Ack(chunk.id, Status::Answer(u16::MAX));
+        let over = u16::MAX;
         let Some(request) = self.requests.iter_mut().find(is_meant) else { return over };
         let token = match chunk.content {
-            Content::Answer(token) => token,
+            Content::Answer { token } => token,
             Content::Failed => {
                 request.state = State::Failed(Failure::ProgramFailed);
                 return over;
@@ -439,7 +417,7 @@ impl<const M: usize, const C: usize> Sender<M, C> {
         let place = known.or_else(|| self.answers.iter().position(Arrival::is_free));
         let Some((place, arrival)) = place.and_then(|at| Some((at, self.answers.get_mut(at)?)))
         else {
-            return Reply::Ack(chunk.id, Status::Answer(0));
+            return 0;
         };
         if known.is_none() {
             arrival.start(from, chunk);
@@ -449,7 +427,7 @@ impl<const M: usize, const C: usize> Sender<M, C> {
             request.state = State::Answered(place as u8, token);
             return over;
         }
-        Reply::Ack(chunk.id, Status::Answer(received))
+        received
     }
 
     /// The member `to` has left or failed, or does not support messages. In the last case, `lacks_messages` is `true`.
@@ -476,7 +454,7 @@ impl<const M: usize, const C: usize> Sender<M, C> {
     pub(super) fn write_section(&mut self, now: Instant, b: &mut Builder<'_>) {
         let next = self.requests.iter_mut().find(|request| request.has_section());
         let Some(request) = next else { return };
-        let connect = Connect { sender: self.part, sent: now };
+        let connect = Section::Connect(Connect { sender: self.part, sent_us: now.as_micros() });
         if request.state == State::Delivered {
             request.due = now + CHECK_INTERVAL;
             connect.encode(b);
@@ -490,6 +468,7 @@ impl<const M: usize, const C: usize> Sender<M, C> {
         }
         let body = self.bodies.get(usize::from(request.body)).map_or(&[][..], Body::bytes);
         let left_ms = request.deadline.millis_since(now);
-        Chunk::of(request.id, Content::Request(request.kind, left_ms), body, index).encode(b);
+        Section::Chunk(Chunk::of(request.id, Content::request(request.kind, left_ms), body, index))
+            .encode(b);
     }
 }

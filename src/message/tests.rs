@@ -2,17 +2,15 @@ use std::boxed::Box;
 use std::vec;
 use std::vec::Vec;
 
-use super::codec::Chunk;
 use super::*;
 use crate::address::Address;
 use crate::limits::{CHUNKS_UNDER_WAY, MESSAGE_BYTES, MTU_BYTES, TRANSFERS};
 use crate::time::{Duration, Instant};
-use crate::wire::codec::Reader;
 use crate::wire::tests::flip_each_bit;
 use crate::wire::{Builder, PartSection};
 
-mod codec;
 mod congestion;
+mod sections;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -77,12 +75,13 @@ impl Net {
                 let mut buffer = [0; MTU_BYTES];
                 let mut builder = Builder::new(&mut buffer);
                 self.nodes[from].write_section(self.now, &mut builder);
-                let mut reader = Reader::new(builder.bytes());
                 let to = usize::from(to.octets()[15]);
                 let is_cut = self.cut.contains(&from) || self.cut.contains(&to);
-                while !reader.is_empty() {
-                    let section = PartSection::new(reader.byte(), reader.bytes_with_length());
-                    let chunk = Chunk::read(&section);
+                for section in PartSection::all_in(builder.bytes()) {
+                    let chunk = match Section::decode(&section) {
+                        Some(Section::Chunk(chunk)) => Some(chunk),
+                        _ => None,
+                    };
                     self.chunks += u32::from(chunk.is_some());
                     let is_lost = chunk.is_some_and(|chunk| chunk.index >= self.lost_from);
                     if !is_cut && !is_lost {
@@ -215,9 +214,7 @@ fn three_hundred_distant_members_answer_within_5_s() {
         }
         for (_, from, to, bytes) in travelling.extract_if(.., |(at, ..)| *at <= now) {
             let node = &mut nodes[index(to)];
-            let mut reader = Reader::new(&bytes);
-            while !reader.is_empty() {
-                let section = PartSection::new(reader.byte(), reader.bytes_with_length());
+            for section in PartSection::all_in(&bytes) {
                 node.handle_section(now, None, from, &section);
             }
             if let Some(id) = node.poll_request().map(|request| request.id) {
@@ -321,8 +318,7 @@ fn connection_accepted_before_a_restart_loses_no_request() {
         let mut builder = Builder::new(&mut buffer);
         assert_eq!(net.nodes[from].destination(net.now, None), Some(address(to as u8)));
         net.nodes[from].write_section(net.now, &mut builder);
-        let mut reader = Reader::new(builder.bytes());
-        let section = PartSection::new(reader.byte(), reader.bytes_with_length());
+        let section = PartSection::all_in(builder.bytes()).next().unwrap();
         if to == 1 {
             net.nodes[to].handle_section(net.now, None, address(from as u8), &section);
         }
@@ -331,8 +327,7 @@ fn connection_accepted_before_a_restart_loses_no_request() {
     assert_eq!(net.outcome(0), Some(Err(Failure::Unreachable)));
     net.nodes[1].init(address(1), 5 << 32);
     net.cut.clear();
-    let mut reader = Reader::new(&buffer);
-    let late = PartSection::new(reader.byte(), reader.bytes_with_length());
+    let late = PartSection::all_in(&buffer).next().unwrap();
     net.nodes[0].handle_section(net.now, None, address(1), &late);
     net.nodes[0].broadcast(net.now, [address(1)], b"b", TIMEOUT).unwrap();
     net.settle();
@@ -422,12 +417,14 @@ fn cancelled_request_has_no_outcome_and_frees_its_place() {
 #[test]
 fn requests_of_drivers_reach_no_program() {
     let mut net = Net::new(2);
-    net.nodes[0].ask_drivers(net.now, [address(1)], b"a", TIMEOUT).unwrap();
+    net.nodes[0].call(net.now, Kind::Driver, &mut [address(1)].into_iter(), b"a", TIMEOUT).unwrap();
     net.settle();
     assert_eq!((net.take(1), net.outcome(0)), (None, Some(Err(Failure::NoHandler))));
     net.nodes[1].accept(Kind::Driver, true);
     net.nodes[0].broadcast(net.now, [address(1)], b"for a program", TIMEOUT).unwrap();
-    net.nodes[0].ask_drivers(net.now, [address(1)], b"for the driver", TIMEOUT).unwrap();
+    net.nodes[0]
+        .call(net.now, Kind::Driver, &mut [address(1)].into_iter(), b"for the driver", TIMEOUT)
+        .unwrap();
     net.settle();
     let request = net.nodes[1].poll_driver_request().expect("it has arrived");
     assert_eq!((request.body, request.token), (&b"for the driver"[..], 0));

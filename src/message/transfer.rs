@@ -1,15 +1,9 @@
 //! What the sending side and the receiving side remember of a message that is sent in chunks.
 
-use super::codec::{Chunk, Id};
+use super::section::{CHUNK_BYTES, Chunk, Id};
 use crate::address::Address;
-use crate::limits::{CHUNKS_UNDER_WAY, MESSAGE_BYTES, MTU_BYTES};
+use crate::limits::{CHUNKS_UNDER_WAY, MESSAGE_BYTES};
 use crate::time::{Duration, Instant};
-
-/// The bytes of a chunk. The last chunk of a message may have fewer.
-pub(super) const CHUNK_BYTES: usize = 1_024;
-
-const _: () = assert!(MESSAGE_BYTES == 16 * CHUNK_BYTES, "a u16 has a bit for each chunk");
-const _: () = assert!(CHUNK_BYTES + 128 <= MTU_BYTES, "a chunk and a reply fit a datagram");
 
 /// Chunks without an acknowledgement are sent again after this time at the earliest.
 const RETRY: Duration = Duration::from_millis(50);
@@ -25,7 +19,7 @@ const DOUBLED_MAX: u8 = 4;
 const ROUND_TRIPS_A_PAUSE: u32 = 8;
 
 /// All chunks of a message of this length, as bits. An empty message has one chunk.
-pub(super) const fn all_chunks(len: usize) -> u16 {
+const fn all_chunks(len: usize) -> u16 {
     let count = len.div_ceil(CHUNK_BYTES);
     match count {
         0 | 1 => 1,

@@ -3,7 +3,7 @@
 use super::Node;
 use super::parts::{Part, WithParts};
 use crate::council::Now;
-use crate::lock::{Claim, Locks, SECTION_TYPES};
+use crate::lock::{Claim, Locks};
 use crate::member::FromMember;
 use crate::time::Instant;
 use crate::wire::Outgoing;
@@ -44,7 +44,7 @@ impl<const N: usize> Node<N> {
 
 impl<const N: usize, const L: usize, const M: usize> Part<N> for &mut Locks<L, M> {
     fn handle_sections(&mut self, node: &mut Node<N>, now: Instant, received: &FromMember<'_>) {
-        let mut sections = received.sections.of_part(SECTION_TYPES).peekable();
+        let mut sections = received.sections.of_part(crate::wire::kind::LOCKS).peekable();
         if sections.peek().is_none() {
             return;
         }

@@ -4,7 +4,7 @@ use super::Node;
 use super::parts::{Part, WithParts};
 use crate::address::Address;
 use crate::member::FromMember;
-use crate::message::{Messages, SECTION_TYPES};
+use crate::message::Messages;
 use crate::time::Instant;
 use crate::wire::Outgoing;
 use crate::wire::kind;
@@ -65,7 +65,7 @@ impl<const N: usize, const P: usize, const M: usize, const C: usize> Part<N>
         // If this node has keys, requests and answers for its driver must come in sealed datagrams. Anybody can send
         // plain ones.
         let is_trusted = received.is_sealed || node.keyring().is_none();
-        for section in received.sections.of_part(SECTION_TYPES) {
+        for section in received.sections.of_part(kind::MESSAGES) {
             node.start_messages(self);
             if !is_trusted && self.is_for_driver(&section) {
                 // The sender gets no acknowledgement, so it repeats the section. Once it knows that this node has the

@@ -70,6 +70,10 @@ impl<'a, T: Deserialize<'a> + Serialize> Items<'a, T> {
         Self(bytes, PhantomData)
     }
 
+    pub(crate) const fn bytes(&self) -> &'a [u8] {
+        self.0
+    }
+
     /// Whether all bytes decode to items that pass this check.
     pub fn are_all(mut self, is_valid: impl Fn(&T) -> bool) -> bool {
         self.all(|item| is_valid(&item)) && self.0.is_empty()

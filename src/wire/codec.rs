@@ -180,10 +180,6 @@ impl<'a> Reader<'a> {
         }
     }
 
-    pub(crate) fn varint_u64(&mut self) -> u64 {
-        self.long_varint(u64::MAX)
-    }
-
     /// Takes a varint with a value up to `max`. Fails if the varint has more bytes than necessary, although postcard
     /// accepts it.
     #[cold]

@@ -27,22 +27,12 @@ pub const PAGE: u8 = 10;
 pub const BUCKETS: u8 = 11;
 /// The answer to a refused [`HELLO`].
 pub const REFUSED: u8 = 12;
-// The types 32 to 47 were those of an earlier council, which agents of version 0.1 still send.
+// The types 32 to 53 were those of an earlier council and its locks, which agents of version 0.1 still send.
 
-/// Locks: requests of a node to the leader.
-pub const LOCK_REQUEST: u8 = 48;
-/// Locks: the leader's answers to [`LOCK_REQUEST`], except grants.
-pub const LOCK_ANSWER: u8 = 49;
-/// Locks: the leader grants a lock, with a lease and a fencing token.
-pub const LOCK_GRANT: u8 = 50;
-/// Locks: a new leader asks the previous one for all leases.
-pub const LOCK_PAGE_REQUEST: u8 = 51;
-/// Locks: the answer to [`LOCK_PAGE_REQUEST`], with some of the leases.
-pub const LOCK_PAGE: u8 = 52;
-/// Locks: asks the leader who holds which lock, and who waits.
-pub const LOCK_OVERVIEW_REQUEST: u8 = 53;
-/// Locks: the answer to [`LOCK_OVERVIEW_REQUEST`], with some of the locks.
-pub const LOCK_OVERVIEW: u8 = 54;
+/// Locks: the requests of a node to the leader, a [section](crate::lock::Section) that it has to answer.
+pub const LOCK_REQUEST: u8 = 54;
+/// Locks: any other section.
+pub const LOCK_NOTE: u8 = 55;
 
 /// Messages: asks a receiver for a connection.
 pub const MESSAGE_CONNECT: u8 = 56;
@@ -63,7 +53,7 @@ pub const MEMBERSHIP: RangeInclusive<u8> = PING..=REFUSED;
 /// The section types of the council.
 pub const COUNCIL: RangeInclusive<u8> = COUNCIL_REQUEST..=COUNCIL_NOTE;
 /// The section types of locks.
-pub const LOCKS: RangeInclusive<u8> = LOCK_REQUEST..=LOCK_OVERVIEW;
+pub const LOCKS: RangeInclusive<u8> = LOCK_REQUEST..=LOCK_NOTE;
 /// The section types of messages.
 pub const MESSAGES: RangeInclusive<u8> = MESSAGE_CONNECT..=MESSAGE_ACK;
 

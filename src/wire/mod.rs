@@ -39,4 +39,4 @@ pub use probe::PingReq;
 pub use read::{open, read};
 pub use reconcile::{Buckets, Page, PageRequest};
 pub use rumour::{Rumour, Rumours};
-pub use section::{Field, PartSection, Section, Sections};
+pub use section::{PartSection, Section, Sections};

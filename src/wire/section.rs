@@ -8,7 +8,6 @@ use super::kind;
 use super::probe::PingReq;
 use super::reconcile::{Buckets, Page, PageRequest};
 use super::rumour::Rumours;
-use crate::address::Address;
 
 /// A decoded section.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -147,32 +146,8 @@ impl<'a> PartSection<'a> {
         self.body
     }
 
-    pub(crate) const fn reader(&self) -> Reader<'a> {
-        Reader::new(self.body)
+    /// The sections that a node has written for itself.
+    pub(crate) fn all_in(bytes: &'a [u8]) -> impl Iterator<Item = Self> {
+        Sections(Reader::new(bytes)).of_part(0..=u8::MAX)
     }
-
-    /// Decodes the body. Returns `None` if the section has another type, or if the body is malformed.
-    pub(crate) fn read_as<T>(
-        &self,
-        kind: u8,
-        read: impl FnOnce(&mut Reader<'_>) -> T,
-    ) -> Option<T> {
-        let mut reader = self.reader();
-        let value = read(&mut reader);
-        (self.kind == kind && reader.is_whole()).then_some(value)
-    }
-}
-
-/// A decoded field of a section that belongs to the locks or messages. Tools such as `midge decode` show it to people.
-/// The names of the fields are those in `docs/wire.md`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Field<'a> {
-    /// The start of an item in the section, such as a lock. The fields of this item follow.
-    Item,
-    /// A number.
-    Number(&'static str, u64),
-    /// A text that any program may have chosen. Show it in quotes, so that it cannot imitate other fields.
-    Text(&'static str, &'a str),
-    /// The address of a node.
-    Address(&'static str, Address),
 }

@@ -77,7 +77,8 @@ impl Judge {
 
     /// Checks that each new token in the table of `node`, the leader, is greater than all earlier tokens.
     pub(crate) fn check_tokens(&mut self, node: &Node) -> Verdict {
-        let mut tokens: Vec<_> = node.leader.entries().filter_map(|entry| entry.token).collect();
+        let mut tokens: Vec<_> =
+            node.leader.entries().map(|(_, token)| token).filter(|token| *token != 0).collect();
         tokens.sort_unstable();
         for token in tokens {
             let last = self.tokens.last_key_value().map_or(0, |(last, _)| *last);

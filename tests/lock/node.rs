@@ -2,7 +2,7 @@
 
 use midge::Address;
 use midge::council::Now;
-use midge::lock::{Claim, Holder, Leader, LockId, Rules};
+use midge::lock::{Claim, Holder, Leader, LockId, Rules, Section};
 use midge::rng::Rng;
 use midge::wire::{Builder, PartSection};
 
@@ -70,9 +70,9 @@ impl Node {
         // The length of the section is a varint of one or two bytes.
         let length_bytes = if rest[0] < 0x80 { 1 } else { 2 };
         let section = PartSection::new(*kind, &rest[length_bytes..]);
-        let is_understood = self.leader.handle_section(now, claim, sent.from, &section)
-            || self.holder.handle_section(now, &section);
-        assert!(is_understood, "{sent:?}");
+        let section = Section::decode(&section).expect("a valid section");
+        self.leader.handle_section(now, claim, sent.from, &section);
+        self.holder.handle_section(now, &section);
     }
 
     pub(crate) fn handle_timeout(&mut self, now: &Now, claim: Option<&Claim>) {

@@ -307,7 +307,13 @@ impl Walk {
             let call = match kind {
                 Kind::Send => node.messages.send(now, &body, timeout),
                 Kind::Broadcast => node.messages.broadcast(now, receivers, &body, timeout),
-                Kind::Driver => node.messages.ask_drivers(now, receivers, &body, timeout),
+                Kind::Driver => node.messages.call(
+                    now,
+                    Kind::Driver,
+                    &mut receivers.into_iter(),
+                    &body,
+                    timeout,
+                ),
             };
             // The call fails if the node has no room for another request.
             if let Ok(call) = call {

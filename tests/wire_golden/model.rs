@@ -232,11 +232,11 @@ pub(crate) fn set_checksum(cluster: &str, datagram: &mut [u8]) {
 /// Decodes each message section, and encodes it again. Checks that this gives the same bytes. Returns the number of
 /// well-formed sections.
 pub(crate) fn check_messages(datagram: &Datagram<'_>) -> usize {
-    let sections = datagram.sections().of_part(message::SECTION_TYPES);
+    let sections = datagram.sections().of_part(kind::MESSAGES);
     let is_accepted = |section: &PartSection<'_>| {
         let (mut again, mut given) = ([0; MTU_BYTES], [0; MTU_BYTES]);
         let mut again = Builder::new(&mut again);
-        let is_accepted = message::encode_again(section, &mut again);
+        let is_accepted = message::Section::decode(section).is_some_and(|it| it.encode(&mut again));
         let mut given = Builder::new(&mut given);
         given.section(section.kind(), |b| b.put_bytes(section.body()));
         assert!(!is_accepted || again.bytes() == given.bytes(), "{section:02x?}");

@@ -67,10 +67,8 @@ impl Refusal {
         Self { cause, text, detail: Detail::Nothing }
     }
 
-    /// [`Address::NONE`] = the leader has not said who holds the lock.
-    pub(super) fn held_by(holder: Address) -> Self {
-        let detail = if holder == Address::NONE { Detail::Nothing } else { Detail::Holder(holder) };
-        Self { cause: Cause::Held, text: "the lock is held", detail }
+    pub(super) const fn held_by(holder: Address) -> Self {
+        Self { cause: Cause::Held, text: "the lock is held", detail: Detail::Holder(holder) }
     }
 
     /// Why the leader has not answered a message.

@@ -121,7 +121,7 @@ fn repeated_grant_to_an_earlier_life_is_not_given_back() {
     let second = cluster.acquire(2, "x", 1);
     cluster.nodes[1].1.handle_disruption(7);
     let section = decode(&grant);
-    assert!(cluster.nodes[1].1.handle_section(&now, &section));
+    cluster.nodes[1].1.handle_section(&now, &section);
     cluster.run(LEASE_MS - 100);
     assert_eq!(cluster.token(2, second), None);
     cluster.run(200);
@@ -142,7 +142,7 @@ fn repeated_grant_of_a_lost_lock_is_not_given_back() {
             assert_eq!(holder.poll_event(), Some((id, LockEvent::Lost)));
         }
         let grant = decode(&cluster.sent[0]);
-        assert!(holder.handle_section(&later, &grant));
+        holder.handle_section(&later, &grant);
         assert_eq!(holder.destination(later.mono), None);
     }
 }

@@ -185,18 +185,17 @@ fn leader_that_booted_after_requests_began_to_wait_keeps_their_order() {
     leader.handle_timeout(&now, Some(&claim));
     now.mono += LEASE + Duration::from_millis(10);
     // Sends a request of the node `from` to the leader. Returns the address of the lock's holder after this request.
-    let mut ask = |from, operation| {
+    let mut ask = |from, (operation, ms)| {
         let mut buffer = [0; MTU_BYTES];
-        let mut builder = Builder::new(&mut buffer);
-        let item = codec::Item { number: 1, name: "a", operation };
+        let mut items = Builder::new(&mut buffer);
+        items.push(&section::Item { operation, number: 1, name: "a", slots: 1, token: 0, ms });
         let stamp = lease::Stamp::new(from as u32, &now);
-        assert!(codec::encode_request(&stamp, &mut builder, |b| item.encode(b)));
-        let section = decode(builder.bytes());
-        assert!(leader.handle_section(&now, Some(&claim), address(from), &section));
-        leader.entries().find(|entry| entry.token.is_some()).map(|entry| entry.address)
+        let section = Section::Requests { stamp, items: Items::new(items.bytes()) };
+        leader.handle_section(&now, Some(&claim), address(from), &section);
+        leader.entries().find(|(_, token)| *token != 0).map(|(holder, _)| holder)
     };
-    let acquire = |waited_ms| codec::Operation::Acquire { slots: 1, waited_ms };
-    let release = codec::Operation::Release { token: 0 };
+    let acquire = |waited_ms| (section::Operation::Acquire, waited_ms);
+    let release = (section::Operation::Release, 0);
     assert_eq!(ask(0, acquire(0)), Some(address(0)));
     let day_ms = 24 * 3_600_000;
     let waits = [30_000, 40_000, 20_000, 1_000, 99 * day_ms, 100 * day_ms];

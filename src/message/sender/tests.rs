@@ -1,12 +1,10 @@
 //! A sender numbers its requests. When the numbers run out, it asks its receivers for new connections, and starts again
 //! from 1.
 
-use super::super::codec::Connect;
 use super::super::receiver::Receiver;
 use super::*;
 use crate::limits::MTU_BYTES;
 use crate::wire::PartSection;
-use crate::wire::codec::Reader;
 
 #[test]
 fn requests_arrive_after_the_sender_has_used_all_numbers() {
@@ -18,21 +16,28 @@ fn requests_arrive_after_the_sender_has_used_all_numbers() {
     receiver.accept(Kind::Broadcast, true);
     let now = Instant::from_micros(1);
     for round in 0..4 {
-        let call = sender.call(now, Kind::Broadcast, [to], b"a", FRESH).unwrap();
+        let call = sender.call(now, Kind::Broadcast, &mut [to].into_iter(), b"a", FRESH).unwrap();
         while sender.destination().is_some() {
             let mut buffer = [0; MTU_BYTES];
             let mut builder = Builder::new(&mut buffer);
             sender.write_section(now, &mut builder);
-            let mut reader = Reader::new(builder.bytes());
-            let section = PartSection::new(reader.byte(), reader.bytes_with_length());
-            let reply = match (Connect::read(&section), Chunk::read(&section)) {
-                (Some(connect), _) => receiver.handle_connect(now, from, connect),
-                (_, Some(chunk)) => {
-                    receiver.handle_request(now, None, from, (Kind::Broadcast, now + FRESH), &chunk)
+            let section = PartSection::all_in(builder.bytes()).next().unwrap();
+            match Section::decode(&section) {
+                Some(Section::Connect(connect)) => {
+                    sender.handle_accept(now, to, receiver.handle_connect(now, from, connect))
+                }
+                Some(Section::Chunk(chunk)) => {
+                    let status = receiver.handle_request(
+                        now,
+                        None,
+                        from,
+                        (Kind::Broadcast, now + FRESH),
+                        &chunk,
+                    );
+                    sender.handle_ack(now, to, Ack { id: chunk.id, status });
                 }
                 _ => panic!("neither a connection nor a request"),
-            };
-            sender.handle_reply(now, to, reply);
+            }
             sender.update(now);
         }
         assert!(receiver.poll_request(false).is_some(), "round {round}");
@@ -48,9 +53,10 @@ fn sender_asks_again_after_a_late_question_has_replaced_its_connection() {
     for (last_part, expected) in [(8, State::Sending), (7, State::Connecting)] {
         let mut sender = Sender::<4, 4> { part: 8, ..Sender::EMPTY };
         for part in [8, last_part] {
-            sender.handle_reply(now, to, Reply::Accept(Connect { sender: part, sent: now }, 5));
+            let connect = Connect { sender: part, sent_us: now.as_micros() };
+            sender.handle_accept(now, to, Accept { connect, receiver: 5 });
         }
-        sender.call(now, Kind::Broadcast, [to], b"a", FRESH).unwrap();
+        sender.call(now, Kind::Broadcast, &mut [to].into_iter(), b"a", FRESH).unwrap();
         assert_eq!(sender.requests[0].state, expected);
     }
 }

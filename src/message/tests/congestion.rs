@@ -32,9 +32,7 @@ fn assert_short_queues(answer_bytes: usize, start: impl FnOnce(&mut Nodes, Insta
         for queue in &mut queues {
             let arrived = queue.partition_point(|(at, ..)| *at <= now);
             for (_, from, to, bytes) in queue.drain(..arrived) {
-                let mut reader = Reader::new(&bytes);
-                while !reader.is_empty() {
-                    let section = PartSection::new(reader.byte(), reader.bytes_with_length());
+                for section in PartSection::all_in(&bytes) {
                     nodes[usize::from(to.octets()[15])].handle_section(now, None, from, &section);
                 }
             }

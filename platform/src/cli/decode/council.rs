@@ -4,7 +4,7 @@ use midge::council::{
     Beat, Body, Changes, Constants, CouncilId, LeaderRequest, Message, Mood, Section, Standing,
     State, Version,
 };
-use midge::wire::{Field, PartSection, Token, kind};
+use midge::wire::{PartSection, Token, kind};
 use midge::{lock, message};
 
 use super::output::Output;
@@ -18,14 +18,11 @@ pub(super) fn section(output: &mut Output<'_>, section: &PartSection<'_>) {
             None => output.flag("malformed", true),
         };
     }
-    let mut write_field = |field: Field<'_>| match field {
-        Field::Item => output.begin(2),
-        Field::Number(key, number) => output.number(key, number),
-        Field::Text(key, text) => output.quoted(key, text),
-        Field::Address(key, address) => output.display(key, &address),
-    };
-    lock::explain(section, &mut write_field);
-    message::explain(section, &mut write_field);
+    if let Some(decoded) = lock::Section::decode(section) {
+        output.display("body", &format_args!("{decoded:?}"));
+    } else if let Some(decoded) = message::Section::decode(section) {
+        output.display("body", &format_args!("{decoded:?}"));
+    }
 }
 
 fn of_council(output: &mut Output<'_>, section: &Section) {

@@ -21,8 +21,7 @@ const SECTIONS: &str = "ping ack ping-req nack rumours details hello challenge p
 const COUNCIL: &str = "council-request council-note";
 
 /// The names of the sections of locks. The first type is [`LOCK_REQUEST`].
-const LOCKS: &str = "lock-request lock-answer lock-grant lock-page-request lock-page \
-                     lock-overview-request lock-overview";
+const LOCKS: &str = "lock-request lock-note";
 
 /// The names of the sections of messages. The first type is [`MESSAGE_CONNECT`].
 const MESSAGES: &str = "message-connect message-accept message-chunk message-ack";

@@ -153,13 +153,10 @@ impl Messages {
         body: &[u8],
         timeout: Duration,
     ) -> Result<u32, Refusal> {
-        let called = match kind {
-            _ if self.calls.is_full() => Err(CallError::Busy),
-            Kind::Send => self.core.send(now, body, timeout),
-            Kind::Broadcast => self.core.broadcast(now, members, body, timeout),
-            Kind::Driver => self.core.ask_drivers(now, members, body, timeout),
-        };
-        match called {
+        if self.calls.is_full() {
+            return Err(TOO_MANY_CALLS);
+        }
+        match self.core.call(now, kind, members, body, timeout) {
             Ok(id) => Ok(self.calls.add(id, kind)),
             Err(CallError::Busy) => Err(TOO_MANY_CALLS),
             Err(CallError::TooLong) => {

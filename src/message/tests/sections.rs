@@ -1,4 +1,4 @@
-//! The bytes of all sections about messages, written by hand from the tables of `docs/wire.md`.
+//! The bytes of all sections about messages, written by hand from the tables of `docs/messages.md`.
 
 use super::*;
 
@@ -31,11 +31,11 @@ fn bytes_of(hex: &str) -> Vec<u8> {
 
 /// `None` if the section is malformed.
 fn decode_and_encode(bytes: &[u8]) -> Option<Vec<u8>> {
-    let mut reader = Reader::new(bytes);
-    let section = PartSection::new(reader.byte(), reader.bytes_with_length());
+    let section = PartSection::new(bytes[0], &bytes[2..]);
     let mut buffer = [0xAA; MTU_BYTES];
     let mut builder = Builder::new(&mut buffer);
-    let is_written = reader.is_whole() && encode_again(&section, &mut builder);
+    let is_written = usize::from(bytes[1]) == bytes.len() - 2
+        && Section::decode(&section).is_some_and(|it| it.encode(&mut builder));
     is_written.then(|| builder.bytes().to_vec())
 }
 
@@ -76,7 +76,6 @@ fn value_out_of_range_is_refused() {
     let (request, answer) = (bytes_of(GOLDEN[2].1), bytes_of(GOLDEN[4].1));
     let (declined, acknowledged) = (bytes_of(GOLDEN[5].1), bytes_of(GOLDEN[6].1));
     for (bytes, at, byte, why) in [
-        (&bytes_of(GOLDEN[0].1), 13, 0x40, "a time that is too great"),
         (&request, 12, 6, "an unknown type of message"),
         (&request, 15, 3, "a chunk that is too short"),
         (&request, 16, 0x41, "more than 16 KiB"),

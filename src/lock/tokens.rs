@@ -1,8 +1,10 @@
 //! Fencing tokens: rule 9 of `docs/locks.md`.
 
-use super::Claim;
-use crate::lock::codec::TOKEN_END;
-use crate::lock::{Rule, Rules};
+use super::{Rule, Rules};
+use crate::council::Version;
+
+/// Fencing tokens are lower than this. Many programs read a number in JSON as an `f64`, which is exact only up to 2^53.
+pub(super) const TOKEN_END: u64 = 1 << 53;
 
 /// Each version of the replicated state has a block of this many numbers. All numbers of a block except the first are
 /// tokens.
@@ -19,8 +21,8 @@ impl Tokens {
     pub(super) const NONE: Self = Self { block: 0, count: 0 };
 
     /// Begins a new block if the version has changed. Rule 9 says why a later version has a greater block.
-    pub(super) fn update(&mut self, claim: &Claim, rules: Rules) {
-        let block = if rules.contains(Rule::CountInBlock) { claim.version.lock_block() } else { 1 };
+    pub(super) fn update(&mut self, version: Version, rules: Rules) {
+        let block = if rules.contains(Rule::CountInBlock) { version.lock_block() } else { 1 };
         if block != self.block {
             *self = Self { block, count: 0 };
         }
@@ -45,25 +47,23 @@ impl Tokens {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::address::Address;
-    use crate::council::{Constants, Term, Version};
+    use crate::council::Term;
 
-    fn claim(seq: u64) -> Claim {
-        let version = Version { term: Term::ZERO, seq };
-        Claim { version, constants: Constants::DEFAULT, previous_leader: Address::NONE }
+    fn version(seq: u64) -> Version {
+        Version { term: Term::ZERO, seq }
     }
 
     #[test]
     fn used_up_block_grants_nothing_until_there_is_another_version() {
         let mut tokens = Tokens::NONE;
-        tokens.update(&claim(7), Rules::ALL);
+        tokens.update(version(7), Rules::ALL);
         assert_eq!(tokens.next(), Some(7 * BLOCK + 1));
         assert!(!tokens.are_low());
         tokens.count = BLOCK - 2;
         assert!(tokens.are_low());
         assert_eq!(tokens.next(), Some(8 * BLOCK - 1));
         assert_eq!(tokens.next(), None);
-        tokens.update(&claim(8), Rules::ALL);
+        tokens.update(version(8), Rules::ALL);
         assert_eq!(tokens.next(), Some(8 * BLOCK + 1));
     }
 
@@ -71,11 +71,11 @@ mod tests {
     #[test]
     fn tokens_are_exact_numbers_in_json() {
         let mut tokens = Tokens::NONE;
-        tokens.update(&claim((1 << 32) - 1), Rules::ALL);
+        tokens.update(version((1 << 32) - 1), Rules::ALL);
         assert!(tokens.next().is_some());
-        tokens.update(&claim(1 << 32), Rules::ALL);
+        tokens.update(version(1 << 32), Rules::ALL);
         assert_eq!(tokens.next(), None);
-        tokens.update(&claim(u64::MAX), Rules::ALL);
+        tokens.update(version(u64::MAX), Rules::ALL);
         assert_eq!(tokens.next(), None);
     }
 }

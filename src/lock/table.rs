@@ -5,15 +5,17 @@
 //! The rows of one lock are neighbours in a hash chain. Among the requests that wait for the lock, the newest comes
 //! first.
 
+use core::num::NonZeroU16;
+
 use heapless::Vec;
 
-use super::list::List;
-use super::row::{ListKind, Row, RowId};
-use super::since::Since;
+use super::lease::Stamp;
+use super::{Name, name_of};
+use crate::address::Address;
 use crate::council::Promise;
 use crate::limits::LOCK_NAME_BYTES;
-use crate::lock::name_of;
 use crate::siphash::{last_word, siphash_1_3};
+use crate::time::{Duration, Instant};
 
 #[derive(Debug)]
 pub(super) struct Table<const N: usize> {
@@ -23,10 +25,6 @@ pub(super) struct Table<const N: usize> {
     used: u16,
     /// The first free row below `used`. Its `next` leads to the others.
     free: Option<RowId>,
-    /// The number of requests that wait for a lock.
-    waiting: u16,
-    /// The index of the row that `next_waiting` found last.
-    last_waiting: u16,
     /// All rows in use, ordered by their `end`. The earliest comes first.
     ends: List,
     /// The leases whose grants still have to be sent.
@@ -43,8 +41,6 @@ impl<const N: usize> Table<N> {
             key: (0, 0),
             used: 0,
             free: None,
-            waiting: 0,
-            last_waiting: 0,
             ends: List::EMPTY,
             grants: List::EMPTY,
             heads: [None; N],
@@ -64,7 +60,7 @@ impl<const N: usize> Table<N> {
         }
         self.rows.iter_mut().take(self.used.into()).for_each(|row| *row = Row::EMPTY);
         self.heads.fill(None);
-        (self.used, self.free, self.waiting) = (0, None, 0);
+        (self.used, self.free) = (0, None);
         (self.ends, self.grants) = (List::EMPTY, List::EMPTY);
     }
 
@@ -72,15 +68,15 @@ impl<const N: usize> Table<N> {
         &self.rows[id.index()]
     }
 
-    /// The caller must not change the name, the end or the token: the chains, the lists and `waiting` depend on them.
+    /// The caller must not change the name or the end: the chains and the lists depend on them.
     pub(super) fn row_mut(&mut self, id: RowId) -> &mut Row {
         &mut self.rows[id.index()]
     }
 
-    /// The rows in use, from this index on.
-    pub(super) fn rows_from(&self, first: usize) -> impl Iterator<Item = (RowId, &Row)> {
-        (first..self.used.into())
-            .filter_map(|index| RowId::new(index).map(|id| (id, self.row(id))))
+    /// The rows in use, from this place on.
+    pub(super) fn rows_from(&self, place: u16) -> impl Iterator<Item = (RowId, &Row)> {
+        (place.saturating_sub(1)..self.used)
+            .map(|index| (RowId::new(index.into()), &self.rows[usize::from(index)]))
             .filter(|(_, row)| row.is_used())
     }
 
@@ -108,7 +104,7 @@ impl<const N: usize> Table<N> {
         name: &str,
         slots: u16,
         since: Since,
-        is_newer: impl Fn(&Row) -> bool,
+        is_newer: &dyn Fn(&Row) -> bool,
         end: Promise,
     ) -> Option<RowId> {
         let id = match self.free {
@@ -118,7 +114,7 @@ impl<const N: usize> Table<N> {
             }
             None if usize::from(self.used) < N => {
                 self.used += 1;
-                RowId::new(usize::from(self.used) - 1)?
+                RowId::new(usize::from(self.used) - 1)
             }
             None => return None,
         };
@@ -141,7 +137,6 @@ impl<const N: usize> Table<N> {
         if let Some(next) = next {
             self.rows[next.index()].previous = Some(id);
         }
-        self.waiting += 1;
         self.extend(id, end);
         Some(id)
     }
@@ -152,24 +147,6 @@ impl<const N: usize> Table<N> {
             Some(previous) => self.rows[previous.index()].next = next,
             None => self.heads[head] = next,
         }
-    }
-
-    /// Turns a row into a lease with this token.
-    pub(super) fn grant(&mut self, id: RowId, token: u64) {
-        let row = &mut self.rows[id.index()];
-        self.waiting -= u16::from(!row.is_held());
-        row.token = token;
-    }
-
-    /// Finds any request that waits for a lock. To save time, the search begins at the row that the last call found.
-    pub(super) fn next_waiting(&mut self) -> Option<RowId> {
-        if self.waiting == 0 {
-            return None;
-        }
-        let waiting = |first: u16| self.rows_from(first.into()).find(|(_, row)| !row.is_held());
-        let (id, _) = waiting(self.last_waiting).or_else(|| waiting(0))?;
-        self.last_waiting = id.index() as u16;
-        Some(id)
     }
 
     /// Sets the end of a row, and makes it the last row in `ends`. So `end` must not be earlier than the end of any
@@ -187,7 +164,6 @@ impl<const N: usize> Table<N> {
         if let Some(next) = next {
             self.rows[next.index()].previous = previous;
         }
-        self.waiting -= u16::from(!self.row(id).is_held());
         self.rows[id.index()] = Row { next: self.free.replace(id), ..Row::EMPTY };
     }
 
@@ -216,5 +192,165 @@ impl<const N: usize> Table<N> {
         let end = rest.iter().rev().fold(0, |end, byte| end << 8 | u64::from(*byte));
         let hash = siphash_1_3(self.key, &words, last_word(name.len() as u64, end)) >> 32;
         ((hash * N as u64) >> 32) as usize
+    }
+}
+
+/// The index of a row in the table. The stored number is the index plus 1, because 0 stands for `None` in an
+/// `Option<RowId>`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct RowId(NonZeroU16);
+
+impl RowId {
+    const fn new(index: usize) -> Self {
+        Self(NonZeroU16::MIN.saturating_add(index as u16))
+    }
+
+    /// The place of the row, as pages name it. 0 is no row.
+    pub(super) const fn place(self) -> u16 {
+        self.0.get()
+    }
+
+    const fn index(self) -> usize {
+        self.0.get() as usize - 1
+    }
+}
+
+/// The lists that a row can be in.
+#[derive(Clone, Copy, Debug)]
+enum ListKind {
+    /// All rows in use, ordered by their `end`. The earliest comes first.
+    Ends,
+    /// Leases whose grants still have to be sent to the holders.
+    Grants,
+}
+
+/// The neighbours in a list.
+#[derive(Clone, Copy, Debug)]
+struct Link {
+    previous: Option<RowId>,
+    next: Option<RowId>,
+}
+
+impl Link {
+    const NONE: Self = Self { previous: None, next: None };
+}
+
+/// A row with 0 `slots` is free. It has only zero bytes, except for `next`.
+#[derive(Debug)]
+pub(super) struct Row {
+    pub(super) name: Name,
+    /// The address of the node that has the lease, or waits for the lock.
+    pub(super) address: Address,
+    /// The number of the request. It is unique within one life of the node, and `stamp` says which life that is.
+    pub(super) number: u64,
+    /// The life in which the node sent the request, and when the node last sent it, on its own clocks.
+    pub(super) stamp: Stamp,
+    /// How many programs may hold the lock at the same time; 0 = the row is free.
+    pub(super) slots: u16,
+    /// The fencing token of the lease; 0 = the request still waits.
+    pub(super) token: u64,
+    /// When the lease was granted, or the node began to wait.
+    pub(super) since: Since,
+    /// When the leader removes the row, unless the node asks again or renews the lease.
+    pub(super) end: Promise,
+    /// The neighbours in each list. The index is the [`ListKind`] of the list.
+    links: [Link; 2],
+    /// The neighbours in the hash chain. For a free row, `next` is the next free one.
+    previous: Option<RowId>,
+    next: Option<RowId>,
+}
+
+impl Row {
+    pub(super) const EMPTY: Self = Self {
+        name: Name::new(),
+        address: Address::NONE,
+        number: 0,
+        stamp: Stamp::NONE,
+        slots: 0,
+        token: 0,
+        since: Since::NONE,
+        end: Promise::NONE,
+        links: [Link::NONE; 2],
+        previous: None,
+        next: None,
+    };
+
+    pub(super) fn is_used(&self) -> bool {
+        self.slots != 0
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        self.token != 0
+    }
+}
+
+/// The first and the last row of a list. The table has one list of each [`ListKind`], and a row has separate links for
+/// each kind. So `push` and `remove` need the kind of this list.
+#[derive(Clone, Copy, Debug)]
+struct List {
+    first: Option<RowId>,
+    last: Option<RowId>,
+}
+
+impl List {
+    const EMPTY: Self = Self { first: None, last: None };
+
+    const fn first(&self) -> Option<RowId> {
+        self.first
+    }
+
+    /// Whether the row is in this list. `previous` alone does not tell: it is `None` both for the first row of the list
+    /// and for a row that is not in the list.
+    fn holds(&self, rows: &[Row], id: RowId, kind: ListKind) -> bool {
+        self.first == Some(id) || rows[id.index()].links[kind as usize].previous.is_some()
+    }
+
+    /// Appends a row, or moves it to the end if it is in the list already.
+    fn push(&mut self, rows: &mut [Row], id: RowId, kind: ListKind) {
+        self.remove(rows, id, kind);
+        let last = self.last.replace(id);
+        match last {
+            Some(last) => rows[last.index()].links[kind as usize].next = Some(id),
+            None => self.first = Some(id),
+        }
+        rows[id.index()].links[kind as usize] = Link { previous: last, next: None };
+    }
+
+    /// Removes a row if it is in the list.
+    fn remove(&mut self, rows: &mut [Row], id: RowId, kind: ListKind) {
+        if !self.holds(rows, id, kind) {
+            return;
+        }
+        let link = &mut rows[id.index()].links[kind as usize];
+        let Link { previous, next } = core::mem::replace(link, Link::NONE);
+        match previous {
+            Some(id) => rows[id.index()].links[kind as usize].next = next,
+            None => self.first = next,
+        }
+        match next {
+            Some(id) => rows[id.index()].links[kind as usize].previous = previous,
+            None => self.last = previous,
+        }
+    }
+}
+
+/// Longer than any node has run: 146,000 years.
+const LONGEST: Duration = Duration::from_micros(1 << 62);
+
+/// When a wait or a lease began. A leader whose clock shows 10 s may learn of a lease that is 1 h old. This lease began
+/// at a negative time. An [`Instant`] cannot be negative, so the stored one is later by [`LONGEST`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Since(Instant);
+
+impl Since {
+    const NONE: Self = Self(Instant::ZERO);
+
+    pub(super) fn ago(now: Instant, ms: u64) -> Self {
+        Self(now + LONGEST - Duration::from_millis(ms))
+    }
+
+    /// How many milliseconds ago the wait or the lease began.
+    pub(super) fn ms(self, now: Instant) -> u64 {
+        (now + LONGEST).since(self.0).as_millis()
     }
 }
