@@ -1,10 +1,12 @@
-//! Why a command did not succeed, as its exit status.
+//! The output of a command, and its exit status if it does not succeed.
 
 use core::fmt;
 
 use log::Level;
+use nix::errno::Errno;
 
 use crate::sys::logger;
+use crate::sys::os::{self, Reason};
 
 /// Why a command did not succeed. The numbers are exit statuses. A function prints the reason for an error to stderr
 /// before it returns the `Failure`. Commands that run a program, such as `midge lock`, end with status 125 instead of 1
@@ -26,20 +28,28 @@ pub(crate) enum Failure {
 impl Failure {
     /// Prints the reason, and returns the failure.
     #[inline(never)]
-    fn print_reason(self, reason: fmt::Arguments<'_>) -> Self {
+    pub(super) fn because(self, reason: fmt::Arguments<'_>) -> Self {
         logger::print(Level::Error, format_args!("midge: {reason}"));
         self
     }
 
     pub(super) fn failed(reason: fmt::Arguments<'_>) -> Self {
-        Self::Failed.print_reason(reason)
+        Self::Failed.because(reason)
     }
 
     pub(super) fn usage(reason: fmt::Arguments<'_>) -> Self {
-        Self::Usage.print_reason(reason)
+        Self::Usage.because(reason)
     }
 
     pub(super) fn unreachable(reason: fmt::Arguments<'_>) -> Self {
-        Self::Unreachable.print_reason(reason)
+        Self::Unreachable.because(reason)
     }
+}
+
+/// Writes to stdout.
+pub(super) fn write(bytes: &[u8]) -> Result<(), Failure> {
+    os::write_all(os::stdout(), bytes).map_err(|error| match error {
+        Errno::EPIPE => Failure::OutputClosed,
+        _ => Failure::failed(format_args!("cannot write to stdout: {}", Reason(error))),
+    })
 }

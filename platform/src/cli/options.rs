@@ -1,105 +1,22 @@
-//! The options of a command, from its arguments and its environment.
+//! Reads the options and operands of a command from its arguments and its environment.
 //!
-//! Each long option except `--help` can also be set by an environment variable, `MIDGE_<OPTION>`. The command line
-//! overrides the variable. Some commands ignore some variables: for example, `midge recover` ignores `MIDGE_FORCE`.
-//!
-//! An option that takes a list may be repeated, and commas may separate its values.
-//!
-//! Each method that looks for an option reads the arguments again. `docs/decisions/agent.md` says why midge reads its
-//! options without a library.
+//! Each long option except `--help` can also be set by a variable, `MIDGE_<OPTION>`. The command line overrides the
+//! variable. An option that takes a list may be repeated, and commas may separate its values.
 
 use core::fmt::{self, Write as _};
 
+use midge::Duration;
+
 use super::Failure;
-use super::agent::OptionError;
-use super::arguments::{ON, Operands, Reader};
-use super::environment::{PREFIX, Variables, is_variable, variable_byte, without_quotes};
-use super::packed::{Packed, text};
-use crate::discovery::seeds::Seeds;
-use crate::runtime::Settings;
-use crate::sys::lines::{items, trim};
+use super::table::{Command, HELP, Opt, find};
+use crate::sys::lines::trim;
 use crate::sys::os::Strings;
-use crate::sys::text::{Excerpt, cut, same_word};
+use crate::sys::text::{Excerpt, cut, parse_decimal, parts, same_word};
 
-/// The description of one option. The help, the man page and the shell completions are also made from it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Opt {
-    /// The name and the value, as in `name VALUE`. A switch has no value, and a list ends with `,...`.
-    head: &'static str,
-    pub(crate) letter: Option<u8>,
-    pub(crate) help: Packed,
-    /// Stores the value in the settings of the agent. If `set` is `None`, the command reads the value itself.
-    pub(crate) set: Option<Set>,
-}
+/// The value of a switch that is on.
+pub(crate) const ON: &str = "yes";
 
-pub(crate) type Set = fn(&mut Settings, &mut Seeds, &Value) -> Result<(), OptionError>;
-
-impl Opt {
-    pub(super) const fn new(head: &'static str, help: Packed) -> Self {
-        Self { head, letter: None, help, set: None }
-    }
-
-    pub(super) const fn letter(self, letter: u8) -> Self {
-        Self { letter: Some(letter), ..self }
-    }
-
-    pub(super) const fn set(self, set: Set) -> Self {
-        Self { set: Some(set), ..self }
-    }
-
-    pub(crate) fn head(&self) -> &'static str {
-        self.head
-    }
-
-    #[inline(never)]
-    pub(crate) fn name(&self) -> &'static str {
-        cut(self.head, b' ').map_or(self.head, |(name, _)| name)
-    }
-
-    /// The word that stands for the value in the help, such as `NAME`. Empty for a switch.
-    #[inline(never)]
-    pub(crate) fn value(&self) -> &'static str {
-        cut(self.head, b' ').map_or("", |(_, value)| value)
-    }
-
-    pub(crate) fn takes_value(&self) -> bool {
-        !self.value().is_empty()
-    }
-
-    pub(crate) fn takes_list(&self) -> bool {
-        self.head.as_bytes().ends_with(b",...")
-    }
-}
-
-/// Options that the help explains together.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Group {
-    pub(crate) options: &'static [Opt],
-    /// The help page of these options, if the help of the command has no room for them.
-    pub(crate) topic: Option<&'static Topic>,
-}
-
-/// A page of help: `midge help <NAME>`.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Topic {
-    pub(crate) name: &'static str,
-    pub(crate) summary: &'static str,
-    /// Paragraphs after the options; the last one is an example.
-    pub(crate) notes: Packed,
-}
-
-/// Every command has this option. No environment variable can set it.
-pub(super) const HELP: Opt = Opt::new("help", text!("show this help")).letter(b'h');
-
-/// The arguments and the environment of a command, already checked.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Options {
-    arguments: Strings,
-    groups: &'static [Group],
-    /// For a command that runs a program: the number of operands before `--`. For `midge lock NAME -- CMD`, this is 1.
-    before_program: Option<usize>,
-    pub(crate) environment: Strings,
-}
+const PREFIX: &str = "MIDGE_";
 
 /// The value of an option, and where it came from. `Display` writes the beginning of an error message about the value:
 /// `` --bind: `x` `` or `` MIDGE_BIND: `x` ``.
@@ -110,33 +27,32 @@ pub(crate) struct Value {
     pub(crate) from_environment: bool,
 }
 
+/// The index of the text among `words`, which spaces separate. Case does not matter.
+pub(super) fn among(text: &str, words: &str) -> Option<usize> {
+    parts(words, b' ').position(|word| same_word(word.as_bytes(), text.as_bytes()))
+}
+
+/// Whether the value of a switch says yes.
+pub(super) fn is_on(text: &str) -> bool {
+    among(text, "yes true on 1").is_some()
+}
+
 impl Value {
-    /// Removes white space at both ends of the value. A variable that was read from a file may still end with `\r`.
-    pub(crate) fn new(option: &'static str, text: &'static str, from_environment: bool) -> Self {
-        Self { text: trim(text), option, from_environment }
+    pub(super) fn is_on(&self) -> bool {
+        is_on(self.text)
     }
 
-    /// The choice that the value names. Case does not matter.
-    pub(crate) fn choose<T: Copy>(&self, choices: &[(&str, T)]) -> Option<T> {
-        let is_it = |(name, _): &&(&str, T)| same_word(name.as_bytes(), self.text.as_bytes());
-        choices.iter().find(is_it).map(|(_, choice)| *choice)
-    }
-
-    pub(crate) fn is_on(&self) -> bool {
-        self.switch() == Some(true)
-    }
-
-    fn switch(&self) -> Option<bool> {
-        self.choose(&[
-            (ON, true),
-            ("true", true),
-            ("on", true),
-            ("1", true),
-            ("no", false),
-            ("false", false),
-            ("off", false),
-            ("0", false),
-        ])
+    /// Reads a time such as `2.5s` or `500ms`, with the units of timeout(1). A number without a unit is in seconds.
+    fn time(&self) -> Option<Duration> {
+        let (number, unit_ms) = match self.text.as_bytes() {
+            [number @ .., b'm', b's'] => (number, 1),
+            [number @ .., b's'] => (number, 1_000),
+            [number @ .., b'm'] => (number, 60_000),
+            [number @ .., b'h'] => (number, 3_600_000),
+            [number @ .., b'd'] => (number, 86_400_000),
+            number => (number, 1_000),
+        };
+        parse_decimal(self.text.get(..number.len())?, unit_ms * 1_000)
     }
 }
 
@@ -144,312 +60,330 @@ impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.from_environment {
             f.write_str(PREFIX)?;
-            self.option.bytes().try_for_each(|byte| f.write_char(variable_byte(byte) as char))?;
+            self.option.bytes().try_for_each(|byte| f.write_char(variable_byte(byte).into()))?;
         } else {
-            f.write_str("--")?;
-            f.write_str(self.option)?;
+            write!(f, "--{}", self.option)?;
         }
         write!(f, ": `{}`", Excerpt(self.text))
     }
 }
 
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Misuse {
-    /// The error message, in three pieces.
-    Words([&'static str; 3]),
-    /// An environment variable sets a switch to this value.
-    NotYesOrNo(Value),
-}
-
-impl fmt::Display for Misuse {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Words(words) => words.iter().try_for_each(|word| f.write_str(word)),
-            Self::NotYesOrNo(value) => write!(f, "{value} is not yes or no"),
-        }
-    }
+/// The arguments and the environment of a command, already checked.
+#[derive(Debug)]
+pub(super) struct Options {
+    /// Those of the command line in their order, then those of variables.
+    values: Vec<Value>,
+    pub(super) operands: Vec<&'static str>,
+    /// What follows `--`, if the command runs a program. It need not be UTF-8.
+    pub(super) program: Strings,
+    pub(super) environment: Strings,
 }
 
 impl Options {
-    /// Checks the arguments and the variables. An unknown variable is no error, because it may belong to another
-    /// command.
-    pub(crate) fn read(
-        arguments: Strings,
-        groups: &'static [Group],
-        before_program: Option<usize>,
-        environment: Strings,
-    ) -> Result<Self, Misuse> {
-        let options = Self { arguments, groups, before_program, environment };
-        options.reader().check().map_err(Misuse::Words)?;
+    pub(super) const fn new(environment: Strings) -> Self {
+        Self { values: Vec::new(), operands: Vec::new(), program: Strings::NONE, environment }
+    }
+
+    pub(super) fn read(&mut self, command: &Command, arguments: Strings) -> Result<(), Failure> {
+        self.read_arguments(command, arguments)?;
         // The help must appear even if a variable is wrong.
-        if options.wants_help() {
-            return Ok(options);
+        if self.has(HELP.name()) {
+            return Ok(());
         }
-        for (name, value) in Variables(environment) {
-            if value.is_none() && has_variable(groups, name) {
-                return Err(Misuse::Words([PREFIX, name, ": the value is not UTF-8"]));
+        if self.operands.len() < command.operands.least.into() {
+            let usage = command.page.usage();
+            return Err(Failure::usage(format_args!("an argument is missing: midge {usage}")));
+        }
+        self.read_variables(command)
+    }
+
+    fn read_arguments(&mut self, command: &Command, mut rest: Strings) -> Result<(), Failure> {
+        let find = |matches: &dyn Fn(&Opt) -> bool| {
+            find(command.options, matches).or(matches(&HELP).then_some(&HELP))
+        };
+        let find_long = |argument: &str| {
+            let long = argument.strip_prefix("--")?;
+            let name = cut(long, b'=').map_or(long, |(name, _)| name);
+            find(&|option| option.name() == name)
+        };
+        let mut only_operands = false;
+        while let Some(argument) = next_word(&mut rest)? {
+            let unknown = || Failure::usage(format_args!("unknown option {}", Excerpt(argument)));
+            match argument.as_bytes() {
+                _ if only_operands => self.add_operand(command, argument)?,
+                b"--" if command.operands.has_program => {
+                    self.program = rest;
+                    break;
+                }
+                b"--" => only_operands = true,
+                [b'-', b'-', ..] => {
+                    let option = find_long(argument).ok_or_else(unknown)?;
+                    let name = option.name();
+                    let text = match (option.takes_value(), cut(argument, b'=')) {
+                        (false, None) => ON,
+                        (false, Some(_)) => {
+                            return Err(Failure::usage(format_args!("--{name} takes no value")));
+                        }
+                        (true, Some((_, text))) => text,
+                        // An option is no value. It follows if a shell variable is empty: `--state-dir $DIR --bootstrap`.
+                        (true, None) => next_word(&mut rest)?
+                            .filter(|text| *text != "--" && find_long(text).is_none())
+                            .ok_or_else(|| Failure::usage(format_args!("--{name}: the value is missing")))?,
+                    };
+                    self.add(option, text);
+                }
+                [b'-', letters @ ..] if !letters.is_empty() => {
+                    for letter in letters {
+                        self.add(find(&|option| option.letter == Some(*letter)).ok_or_else(unknown)?, ON);
+                    }
+                }
+                _ => self.add_operand(command, argument)?,
             }
         }
-        let wrong_switch = |option: &Opt| {
-            let value = if option.takes_value() { None } else { options.last(option.name()) };
-            value.filter(|value| value.switch().is_none())
-        };
-        match groups.iter().find_map(|group| group.options.iter().find_map(wrong_switch)) {
-            Some(value) => Err(Misuse::NotYesOrNo(value)),
-            None => Ok(options),
+        Ok(())
+    }
+
+    fn add(&mut self, option: &Opt, text: &'static str) {
+        self.values.push(Value { text: trim(text), option: option.name(), from_environment: false });
+    }
+
+    /// A surplus operand is an error even after `-h`, which may be meant for a program: `midge lock redis-cli -h db`.
+    fn add_operand(&mut self, command: &Command, operand: &'static str) -> Result<(), Failure> {
+        if command.operands.most.is_none_or(|most| self.operands.len() < most.into()) {
+            self.operands.push(operand);
+            return Ok(());
         }
+        let remedy = if command.operands.has_program { "; put -- before the command" } else { "" };
+        Err(Failure::usage(format_args!("unexpected argument `{}`{remedy}", Excerpt(operand))))
     }
 
-    /// Whether a switch is on.
-    pub(crate) fn has(&self, name: &'static str) -> bool {
-        self.last(name).is_some_and(|value| value.is_on())
+    /// An unknown variable is no error, because it may belong to another command.
+    fn read_variables(&mut self, command: &Command) -> Result<(), Failure> {
+        for (name, text) in Variables(self.environment) {
+            let Some(option) = find(command.options, &|option| is_variable(name, option.name())) else {
+                continue;
+            };
+            let Some(text) = text else {
+                return Err(Failure::usage(format_args!("{PREFIX}{name}: the value is not UTF-8")));
+            };
+            // The quotes of a command line may belong to a word, as in `"/opt/my app" --fast`.
+            let text = if option.value() == "CMD" { text } else { without_quotes(text) };
+            if text.is_empty() || self.last(option.name()).is_some() {
+                continue;
+            }
+            let value = Value { text, option: option.name(), from_environment: true };
+            if !option.takes_value() && !value.is_on() && among(text, "no false off 0").is_none() {
+                return Err(Failure::usage(format_args!("{value} is not yes or no")));
+            }
+            self.values.push(value);
+        }
+        Ok(())
     }
 
-    /// Whether the switch `name` is on. If the command line has the option `other`, the variable of `name` is ignored:
-    /// for example, `--json` overrides `MIDGE_QUIET`.
-    pub(crate) fn has_unless(&self, name: &'static str, other: &'static str) -> bool {
-        self.last_unless(name, other).is_some_and(|value| value.is_on())
-    }
-
-    /// The value of the option `name`. If the command line has the option `other`, the variable of `name` is ignored:
-    /// for example, `--cluster` overrides `MIDGE_API`.
-    pub(crate) fn last_unless(&self, name: &'static str, other: &'static str) -> Option<Value> {
-        let has_other = self.last(other).is_some_and(|other| !other.from_environment);
-        self.last(name).filter(|value| !(value.from_environment && has_other))
-    }
-
-    /// Whether the arguments ask for help; a variable cannot.
-    pub(crate) fn wants_help(&self) -> bool {
-        self.last(HELP.name()).is_some_and(|value| !value.from_environment)
+    /// All values of an option.
+    pub(super) fn all(&self, name: &str) -> impl DoubleEndedIterator<Item = &Value> {
+        self.values.iter().filter(move |value| value.option == name)
     }
 
     /// The value of an option: the last one given.
-    #[inline(never)]
-    pub(crate) fn last(&self, name: &'static str) -> Option<Value> {
-        let mut last = None;
-        // The closure does not fail.
-        let _ = self.for_each_value(name, &mut |value| {
-            last = Some(value);
-            Ok(())
-        });
-        last
+    pub(super) fn last(&self, name: &str) -> Option<&Value> {
+        self.all(name).next_back()
     }
 
-    pub(crate) fn items(&self, name: &'static str, take: &mut Take<'_>) -> Result<(), Failure> {
-        self.for_each_value(name, &mut |value| {
-            for text in items(value.text) {
-                take(Value { text, ..value })?;
-            }
-            Ok(())
+    /// The value of an option on the command line; its variable does not count.
+    pub(super) fn given(&self, name: &str) -> Option<&Value> {
+        self.last(name).filter(|value| !value.from_environment)
+    }
+
+    /// The value of the option `name`. Its variable does not count if the command line has the option `other`: for
+    /// example, `--cluster` overrides `MIDGE_API`.
+    pub(super) fn last_unless(&self, name: &str, other: &str) -> Option<&Value> {
+        if self.given(other).is_some() { self.given(name) } else { self.last(name) }
+    }
+
+    /// Whether a switch is on.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.last(name).is_some_and(Value::is_on)
+    }
+
+    /// The value of an option that takes a time.
+    pub(super) fn time(&self, name: &str) -> Result<Option<Duration>, Failure> {
+        let Some(value) = self.last(name) else { return Ok(None) };
+        value.time().map(Some).ok_or_else(|| {
+            Failure::usage(format_args!(
+                "{value} is no time such as 30, 2.5s, 500ms, 10m, 2h or 1d (a year at most)"
+            ))
         })
     }
 
-    /// Stores all values in the settings, in the order of the groups and their options.
-    pub(crate) fn apply(&self, settings: &mut Settings, seeds: &mut Seeds) -> Result<(), Failure> {
-        for group in self.groups {
-            for option in group.options {
-                let Some(set) = option.set else { continue };
-                let mut take = |value| set(settings, seeds, &value).map_err(OptionError::print);
-                if option.takes_list() {
-                    self.items(option.name(), &mut take)?;
-                } else if let Some(value) = self.last(option.name()) {
-                    take(value)?;
-                }
-            }
-        }
-        Ok(())
+    /// The value of `MIDGE_<NAME>`, for a variable that belongs to no option.
+    pub(super) fn variable(&self, name: &str) -> Option<&'static str> {
+        let (_, text) = Variables(self.environment).find(|(other, _)| *other == name)?;
+        text.map(without_quotes).filter(|text| !text.is_empty())
     }
+}
 
-    /// Calls `take` with each value that the option has in the arguments. If it has none there, calls `take` with the
-    /// value of its variable.
-    pub(crate) fn for_each_value(
-        &self,
-        name: &'static str,
-        take: &mut Take<'_>,
-    ) -> Result<(), Failure> {
-        let mut given = false;
-        let mut reader = self.reader();
-        while let Some((option, text)) = reader.next() {
-            if option.is_some_and(|option| option.name() == name) {
-                given = true;
-                take(Value::new(name, text, false))?;
-            }
+pub(super) fn next_word(arguments: &mut Strings) -> Result<Option<&'static str>, Failure> {
+    let word = arguments.next().map(|word| word.to_str()).transpose();
+    word.map_err(|_| Failure::usage(format_args!("an argument is not UTF-8")))
+}
+
+/// Removes a pair of quotes around a value. Container runtimes leave those of an environment file in place.
+fn without_quotes(text: &str) -> &str {
+    match text.as_bytes() {
+        [first @ (b'"' | b'\''), inner @ .., last] if first == last && !inner.contains(first) => {
+            trim(&text[1..text.len() - 1])
         }
-        if given {
-            return Ok(());
-        }
-        for (variable, text) in Variables(self.environment) {
-            // `read` has checked that the value is UTF-8.
-            if let Some(text) = text
-                && is_variable(variable, name)
+        _ => text,
+    }
+}
+
+/// Converts a byte of an option's name for the name of its variable: `join-file` becomes `JOIN_FILE`.
+fn variable_byte(byte: u8) -> u8 {
+    if byte == b'-' { b'_' } else { byte.to_ascii_uppercase() }
+}
+
+/// Whether `MIDGE_<variable>` belongs to `--<option>`.
+fn is_variable(variable: &str, option: &str) -> bool {
+    variable.bytes().eq(option.bytes().map(variable_byte))
+}
+
+/// The variables that begin with `MIDGE_`: the rest of each name, and the value without blanks around it. The value is
+/// `None` if it is not UTF-8.
+struct Variables(Strings);
+
+impl Iterator for Variables {
+    type Item = (&'static str, Option<&'static str>);
+
+    fn next(&mut self) -> Option<Self::Item> {
+        loop {
+            // If an environment file begins with a byte order mark, the name of its first variable may, too.
+            let entry = self.0.next()?.to_bytes().trim_prefix(b"\xef\xbb\xbf");
+            if let Some(entry) = entry.strip_prefix(PREFIX.as_bytes())
+                && let Some(end) = entry.iter().position(|byte| *byte == b'=')
+                && let Ok(name) = str::from_utf8(&entry[..end])
             {
-                let is_command = find(self.groups, &|option| option.name() == name)
-                    .is_some_and(|option| option.value() == "CMD");
-                // `CMD` stands for a command line. Its quotes stay, because they may belong to a word, as in
-                // `"/opt/my app" --fast`.
-                let text = if is_command { text } else { without_quotes(trim(text)) };
-                let value = Value::new(name, text, true);
-                return if value.text.is_empty() { Ok(()) } else { take(value) };
+                return Some((name, str::from_utf8(&entry[end + 1..]).ok().map(trim)));
             }
         }
-        Ok(())
-    }
-
-    #[inline(never)]
-    pub(crate) fn operands(&self) -> Operands {
-        Operands(self.reader())
-    }
-
-    /// The arguments after `--`, which need not be UTF-8. Returns `None` if there is no `--`, and an empty list if
-    /// nothing follows it.
-    pub(crate) fn program(&self) -> Option<Strings> {
-        self.reader().after_dashes()
-    }
-
-    fn reader(&self) -> Reader {
-        Reader::new(self.arguments, self.groups, self.before_program)
     }
 }
 
-#[inline(never)]
-pub(super) fn find(
-    groups: &'static [Group],
-    matches: &dyn Fn(&Opt) -> bool,
-) -> Option<&'static Opt> {
-    groups.iter().find_map(|group| group.options.iter().find(|option| matches(option)))
+/// The names, without `MIDGE_`, of the variables that belong to no option of these commands. They may be misspelt.
+pub(super) fn unknown_variables(
+    environment: Strings,
+    commands: &[Command],
+) -> impl Iterator<Item = &'static str> {
+    Variables(environment).filter_map(|(name, value)| {
+        // midge sets some variables for the programs that it runs. For a service `midge` or `midge-web`, Kubernetes
+        // sets `MIDGE_WEB_SERVICE_HOST`, `MIDGE_WEB_PORT_80_TCP_ADDR`, `MIDGE_WEB_PORT=tcp://10.0.0.1:80` and others.
+        // `MIDGE_HTTP_PORT=80` is a mistake.
+        let is_mistaken_port = name.ends_with("_PORT") && value.is_some_and(|it| cut(it, b':').is_none());
+        let is_foreign = |word| match word {
+            "EVENT" | "MESSAGE" => name.starts_with(word),
+            "KEY" | "TOKEN" => name == word,
+            "PORT" => !is_mistaken_port,
+            _ => word == "SERVICE",
+        };
+        let has_it = |command: &Command| {
+            find(command.options, &|option| is_variable(name, option.name())).is_some()
+        };
+        (!parts(name, b'_').any(is_foreign) && !commands.iter().any(has_it)).then_some(name)
+    })
 }
-
-/// Whether `MIDGE_<VARIABLE>` is the variable of one of the options.
-pub(super) fn has_variable(groups: &'static [Group], variable: &str) -> bool {
-    find(groups, &|option| is_variable(variable, option.name())).is_some()
-}
-
-pub(crate) type Take<'a> = dyn FnMut(Value) -> Result<(), Failure> + 'a;
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::environment::find_unknown_variables;
+    use crate::cli::table::{Group, Operands, option, page};
 
-    const GROUPS: &[Group] = &[
-        Group {
+    const COMMAND: Command = Command {
+        page: page!("test", "", ""),
+        options: &[Group {
             options: &[
-                Opt::new("cluster NAME", text!("")),
-                Opt::new("join HOST,...", text!("")),
-                Opt::new("period MS", text!("")),
-                Opt::new("exec CMD", text!("")),
+                option!("cluster NAME", ""),
+                option!("join HOST,...", ""),
+                option!("period MS", ""),
+                option!("exec CMD", ""),
+                option!("json", ""),
+                option!("quiet", "").letter(b'q'),
             ],
             topic: None,
-        },
-        Group {
-            options: &[Opt::new("json", text!("")), Opt::new("quiet", text!("")).letter(b'q')],
-            topic: None,
-        },
-    ];
+        }],
+        operands: Operands::ANY,
+        run: |_| Ok(()),
+    };
 
-    fn read(arguments: &[&str], environment: &[&str]) -> Result<Options, String> {
-        let (arguments, environment) = (Strings::leak(arguments), Strings::leak(environment));
-        Options::read(arguments, GROUPS, None, environment).map_err(|misuse| misuse.to_string())
+    fn read(arguments: &[&str], environment: &[&str]) -> Options {
+        let mut options = Options::new(Strings::leak(environment));
+        options.read(&COMMAND, Strings::leak(arguments)).unwrap();
+        options
     }
 
-    fn items(options: &Options, name: &'static str) -> Vec<&'static str> {
-        let mut items = Vec::new();
-        options
-            .items(name, &mut |value| {
-                items.push(value.text);
-                Ok(())
-            })
-            .unwrap();
-        items
+    fn texts(options: &Options, name: &str) -> Vec<&'static str> {
+        options.all(name).map(|value| value.text).collect()
     }
 
     #[test]
     fn command_line_wins_over_environment() {
-        let environment = ["MIDGE_CLUSTER=env", "MIDGE_JOIN=a,b", "MIDGE_JSON=1"];
-        let options = read(&["--cluster", "arg", "-q"], &environment).unwrap();
-        assert_eq!(options.last("cluster").unwrap().text, "arg");
-        assert_eq!(items(&options, "join"), ["a", "b"]);
+        let environment = ["MIDGE_CLUSTER=env", "MIDGE_JOIN=d", "MIDGE_JSON=1", "MIDGE_QUIET=0"];
+        let options = read(&["--join=a,b", "--join", "c", "-q"], &environment);
+        assert_eq!(texts(&options, "cluster"), ["env"]);
+        assert_eq!(texts(&options, "join"), ["a,b", "c"]);
         assert!(options.has("json") && options.has("quiet") && options.last("period").is_none());
     }
 
     #[test]
     fn variable_may_switch_an_option_off_or_be_empty() {
-        let options = read(&[], &["MIDGE_JSON=no", "MIDGE_QUIET=true", "MIDGE_PERIOD="]).unwrap();
+        let options = read(&[], &["MIDGE_JSON=no", "MIDGE_QUIET=True", "MIDGE_PERIOD="]);
         assert!(!options.has("json") && options.has("quiet") && options.last("period").is_none());
-        assert!(read(&["--json"], &["MIDGE_JSON=0"]).unwrap().has("json"));
     }
 
     #[test]
     fn variables_may_have_the_quotes_and_line_ends_of_an_environment_file() {
-        let environment = [
-            "\u{feff}MIDGE_CLUSTER=shop\r",
-            "MIDGE_JOIN=\"a, b,\" ",
-            "MIDGE_PERIOD='\t500\n'",
-            "MIDGE_JSON=True",
-            "MIDGE_QUIET=ON",
-            "MIDGE_EXEC=\"a b\"",
-        ];
-        let options = read(&[], &environment).unwrap();
-        assert_eq!(options.last("cluster").unwrap().text, "shop");
-        assert_eq!(items(&options, "join"), ["a", "b"]);
-        assert_eq!(options.last("period").unwrap().text, "500");
-        assert!(options.has("json") && options.has("quiet"));
-        assert_eq!(options.last("exec").unwrap().text, "\"a b\"", "a command keeps its quotes");
-        let options = read(&["--join=a , b\t", "--cluster", "'shop'", "--join=,"], &[]).unwrap();
-        assert_eq!(items(&options, "join"), ["a", "b", ""]);
-        assert_eq!(
-            options.last("cluster").unwrap().text,
-            "'shop'",
-            "the shell removes quotes, so these belong to the value"
-        );
-        for odd in ["\"", "\"a", "\"a\" \"b\"", "a\"b\""] {
-            assert_eq!(without_quotes(odd), odd);
+        for (variable, option, text) in [
+            ("\u{feff}MIDGE_CLUSTER=shop\r", "cluster", "shop"),
+            ("MIDGE_JOIN=\"a, b\" ", "join", "a, b"),
+            ("MIDGE_JOIN=\"a\" \"b\"", "join", "\"a\" \"b\""),
+            ("MIDGE_JOIN=\"", "join", "\""),
+            ("MIDGE_PERIOD='\t500\n'", "period", "500"),
+            ("MIDGE_EXEC=\"a b\"", "exec", "\"a b\""),
+        ] {
+            assert_eq!(texts(&read(&[], &[variable]), option), [text]);
         }
-        assert_eq!(without_quotes("\"\""), "");
-    }
-
-    #[test]
-    fn lists_may_be_repeated_and_separated_by_commas() {
-        let options = read(&["--join=a,b", "--join", "c", "operand"], &["MIDGE_JOIN=d"]).unwrap();
-        assert_eq!(items(&options, "join"), ["a", "b", "c"]);
-        assert_eq!(options.last("join").unwrap().text, "c");
-        assert!(options.operands().eq(["operand"]));
+        // A shell removes quotes, so these belong to the value.
+        assert_eq!(texts(&read(&["--cluster", "'a'\t"], &[]), "cluster"), ["'a'"]);
     }
 
     #[test]
     fn dashes_are_read_as_getopt_does() {
-        let options = read(&["-", "-hq", "--period=-5=", "--", "-x", "--json"], &[]).unwrap();
-        assert!(options.operands().eq(["-", "-x", "--json"]));
-        assert!(options.wants_help() && options.has("quiet") && !options.has("json"));
-        assert_eq!(options.last("period").unwrap().text, "-5=");
-        for arguments in [&["--cluster=--json"][..], &["--cluster", "--jsonp"]] {
-            let options = read(arguments, &[]).unwrap();
-            assert!(
-                options.last("cluster").is_some_and(|cluster| cluster.text.starts_with("--json"))
-            );
-        }
-    }
-
-    #[test]
-    fn error_names_the_wrong_option() {
-        for (arguments, environment, message) in [
-            (&["--nonsense"][..], &[][..], "unknown option --nonsense"),
-            (&["--check"], &[], "unknown option --check"),
-            (&["-x"], &[], "unknown option -x"),
-            (&["-qx"], &[], "unknown option -x"),
-            (&["--period"], &[], "--period: the value is missing"),
-            (&["--period", "--json"], &[], "--period: the value is missing"),
-            (&["--period", "--join=a"], &[], "--period: the value is missing"),
-            (&["--json=5"], &[], "--json takes no value"),
-            (&[], &["MIDGE_JSON=perhaps"], "MIDGE_JSON: `perhaps` is not yes or no"),
-        ] {
-            assert_eq!(read(arguments, environment).err().as_deref(), Some(message));
-        }
+        let options = read(&["-", "-hq", "--period=-5=", "--", "-x", "--json"], &[]);
+        assert_eq!(options.operands, ["-", "-x", "--json"]);
+        assert!(options.has("help") && options.has("quiet") && !options.has("json"));
+        assert_eq!(texts(&options, "period"), ["-5="]);
+        let options = read(&["--cluster=--json", "--cluster", "--jsonp"], &[]);
+        assert_eq!(texts(&options, "cluster"), ["--json", "--jsonp"]);
     }
 
     #[test]
     fn wrong_variable_does_not_hide_the_help() {
-        assert!(read(&["-h"], &["MIDGE_JSON=perhaps"]).is_ok_and(|options| options.wants_help()));
+        assert!(read(&["-h"], &["MIDGE_JSON=perhaps"]).has("help"));
+    }
+
+    #[test]
+    fn times_have_the_units_of_timeout() {
+        for (text, ms) in [
+            ("30", 30_000),
+            (".5", 500),
+            ("500ms", 500),
+            ("2.5s", 2_500),
+            ("1.5m", 90_000),
+            ("2h", 7_200_000),
+            ("1d", 86_400_000),
+        ] {
+            let time = read(&["--period", text], &[]).time("period");
+            assert_eq!(time, Ok(Some(Duration::from_millis(ms))), "{text}");
+        }
     }
 
     #[test]
@@ -471,9 +405,7 @@ mod tests {
             "MIDGE_TOKEN=x",
             "HOME=x",
         ];
-        let mut unknown = Vec::new();
-        let environment = Strings::leak(&environment);
-        find_unknown_variables(environment, [GROUPS].into_iter(), &mut |name| unknown.push(name));
+        let unknown: Vec<_> = unknown_variables(Strings::leak(&environment), &[COMMAND]).collect();
         assert_eq!(unknown, ["CLSTER", "HELP", "HTTP_PORT"]);
     }
 }

@@ -316,13 +316,12 @@ impl Given {
         let api = self.last("api").map(|value| check_api(&value)).transpose()?;
         let mut settings = Settings::new(cluster, api, Strings::NONE);
         for option in OPTIONS.iter().flat_map(|group| group.options) {
-            let Some(set) = option.set else { continue };
             let name = option.name();
             if option.takes_list() {
                 self.values(name)
-                    .try_for_each(|text| set(&mut settings, seeds, &value(name, text)))?;
+                    .try_for_each(|text| option.apply(&mut settings, seeds, value(name, text)))?;
             } else if let Some(value) = self.last(name) {
-                set(&mut settings, seeds, &value)?;
+                option.apply(&mut settings, seeds, value)?;
             }
         }
         if self.claim_store.is_some() {

@@ -3,76 +3,60 @@
 use core::fmt;
 
 use midge::{ConfigError, JoinError};
-use nix::sys::utsname::uname;
 
 use crate::cli::Failure;
 use crate::cli::options::Value;
-use crate::discovery::address::{AddressError, OTHER_FAMILY, Target};
+use crate::discovery::address::{AddressError, OTHER_FAMILY};
 use crate::programs::child::CommandError;
+
+/// What is wrong with the value of an option.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Wrong {
+    /// The message is `VALUE is TEXT`, for example with the text `no path`.
+    Is(&'static str),
+    /// The unit and the range of the number, as in `seconds up to 86400`.
+    Number(&'static str),
+    Address(AddressError),
+    Host(JoinError),
+    Command(CommandError),
+    Config(ConfigError),
+}
 
 /// Why the options cannot be used.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum OptionError {
-    /// The message is `VALUE is TEXT`, for example with the text `no path`.
-    Is(Value, &'static str),
-    /// The value is not a number in the range. The text is the unit and the range, as in `seconds up to 86400`.
-    NoNumber(Value, &'static str),
-    Address(Value, AddressError),
-    /// The IP address is not that of one host, or the port is 0.
-    NoHost(Value),
-    Command(Value, CommandError),
-    /// The value is not a valid node name.
-    Name(Value, ConfigError),
-    /// The value is not a valid cluster name.
-    Cluster(Value, ConfigError),
-    /// The tags are not valid. `true`: they are valid alone, but not together with the tags before them.
-    Tags(Value, bool),
-    /// There is no room for this seed.
-    Seed(Target<'static>, JoinError),
+    Value(Value, Wrong),
     /// The options do not fit together, or one is missing.
     Together(&'static str),
     /// All seeds are of another IP version than the socket.
     OtherFamily,
-    /// `--name` is missing, and the name of the host is not valid for a node.
-    HostName,
 }
 
 impl OptionError {
-    #[inline(never)]
     pub(in crate::cli) fn print(self) -> Failure {
-        match self {
-            // This is no usage error: the seed is valid, but the list of seeds is full.
-            Self::Seed(..) => Failure::failed(format_args!("{self}")),
-            _ => Failure::usage(format_args!("{self}")),
-        }
+        // A seed for which there is no room is no wrong usage.
+        let is_full = matches!(self, Self::Value(_, Wrong::Host(error)) if error != JoinError::Unusable);
+        (if is_full { Failure::Failed } else { Failure::Usage }).because(format_args!("{self}"))
     }
 }
 
 impl fmt::Display for OptionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Is(value, what) => write!(f, "{value} is {what}"),
-            Self::NoNumber(value, unit) => write!(f, "{value} is not a number of {unit}"),
-            Self::Address(value, error) => write!(f, "{value}: {error}"),
-            Self::NoHost(value) => write!(f, "{value} is {}", JoinError::Unusable),
-            Self::Command(value, error) => write!(f, "{value} {error}"),
-            Self::Name(value, error) => write!(f, "{value} ({} bytes): {error}", value.text.len()),
-            Self::Cluster(value, error) => write!(f, "{value}: {error}"),
-            Self::Tags(value, are_valid_alone) => {
-                let context = if *are_valid_alone { ", with the other tags" } else { "" };
-                write!(f, "{value}{context}: {}", ConfigError::Tags)
-            }
-            Self::Seed(seed, error) => write!(f, "--join: {seed}: {error}"),
-            Self::Together(what) => f.write_str(what),
+        let (value, wrong) = match self {
+            Self::Value(value, wrong) => (value, wrong),
+            Self::Together(what) => return f.write_str(what),
             Self::OtherFamily => {
-                write!(f, "--join, --bootstrap-members: every address is {OTHER_FAMILY}")
+                return write!(f, "--join, --bootstrap-members: every address is {OTHER_FAMILY}");
             }
-            Self::HostName => {
-                let system = uname().ok();
-                let host = system.as_ref().and_then(|system| system.nodename().to_str());
-                let host = host.unwrap_or_default();
-                write!(f, "the host name `{host}` is not a valid node name; give --name NAME")
-            }
-        }
+        };
+        let (between, why): (_, &dyn fmt::Display) = match wrong {
+            Wrong::Is(what) => (" is ", what),
+            Wrong::Number(unit) => (" is not a number of ", unit),
+            Wrong::Address(error) => (": ", error),
+            Wrong::Host(error) => (": ", error),
+            Wrong::Command(error) => (" ", error),
+            Wrong::Config(error) => (": ", error),
+        };
+        write!(f, "{value}{between}{why}")
     }
 }

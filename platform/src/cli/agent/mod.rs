@@ -5,20 +5,21 @@ mod options;
 mod process;
 mod values;
 
-use midge::config::{shortened, validate_name};
+use midge::config::shortened;
 use midge::limits::NAME_BYTES;
 use nix::sys::utsname::uname;
 
-use super::options::Options;
+use super::options::{Options, Value};
 use super::{Failure, connection};
 use crate::api::memory::Memory;
 use crate::discovery::address::exclude_each_other;
 use crate::discovery::seeds::{Seeds, Source};
 use crate::runtime::{Bootstrap, CouncilSettings, Settings};
 use crate::services::keys::{KEY_VARIABLE, KeyWords};
+use crate::sys::lines::items;
 use crate::sys::logger;
 use crate::sys::text::cut;
-pub(crate) use error::OptionError;
+pub(crate) use error::{OptionError, Wrong};
 pub(crate) use options::OPTIONS;
 
 const KEY_WORDS: KeyWords =
@@ -41,15 +42,32 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
 #[inline(never)]
 fn read_settings(options: &Options, seeds: &mut Seeds) -> Result<Settings, Failure> {
     let cluster = connection::cluster(options)?;
-    let api = connection::api_paths(options, options.last("api"), cluster)?;
+    let api = connection::api_paths(options, options.last("api"))?;
     let mut settings = Settings::new(cluster, Some(api), options.environment);
-    options.apply(&mut settings, seeds)?;
+    apply(options, &mut settings, seeds).map_err(OptionError::print)?;
     complete_settings(&mut settings, seeds).map_err(OptionError::print)?;
-    // There is no option `--key`, so this is the value of the variable.
-    let key = options.last("key").map(|value| value.text.as_bytes());
+    let key = options.variable("KEY").map(str::as_bytes);
     let keys = settings.keys.complete(key, &KEY_WORDS);
     keys.map_err(|error| Failure::usage(format_args!("{error}")))?;
     Ok(settings)
+}
+
+/// Stores all values in the settings, in the order of the tables.
+fn apply(options: &Options, settings: &mut Settings, seeds: &mut Seeds) -> Result<(), OptionError> {
+    for group in OPTIONS {
+        for option in group.options {
+            if option.takes_list() {
+                for value in options.all(option.name()) {
+                    for text in items(value.text) {
+                        option.apply(settings, seeds, Value { text, ..*value })?;
+                    }
+                }
+            } else if let Some(value) = options.last(option.name()) {
+                option.apply(settings, seeds, *value)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Checks that the options fit together. Also adds the founders to the seeds, and takes the name of the host if the
@@ -124,10 +142,8 @@ fn check_founding(council: &CouncilSettings, has_state_dir: bool) -> Result<(), 
 fn take_host_name(place: &mut heapless::String<NAME_BYTES>) -> Result<(), OptionError> {
     let system = uname().ok();
     let host = system.as_ref().and_then(|system| system.nodename().to_str()).unwrap_or_default();
-    let name = node_name(host);
-    validate_name(&name).map_err(|_| OptionError::HostName)?;
-    values::put_name(place, &name);
-    Ok(())
+    values::set_name(place, &node_name(host))
+        .map_err(|_| OptionError::Together("the host name is not a valid node name; give --name NAME"))
 }
 
 /// A host name up to its first dot. If this part is too long for midge, a checksum replaces its end.
@@ -150,10 +166,11 @@ mod tests {
         let long = format!("long={}", "x".repeat(125));
         for never in [&["--voter", "never"], &["--tag", "voter=never"]] {
             let arguments = Strings::leak(&[&["--tag", &long][..], never].concat());
-            let options = Options::read(arguments, OPTIONS, None, Strings::NONE).unwrap();
+            let mut options = Options::new(Strings::NONE);
+            options.read(crate::cli::find("agent").unwrap(), arguments).unwrap();
             let (mut settings, mut seeds) =
                 (Settings::new("default", None, Strings::NONE), Seeds::EMPTY);
-            options.apply(&mut settings, &mut seeds).unwrap();
+            apply(&options, &mut settings, &mut seeds).unwrap();
             let (first, _) = LongDetails::split("a", &settings.member.tags);
             assert_eq!(tag(first, "voter"), Some("never"));
         }

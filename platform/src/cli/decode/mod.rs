@@ -43,7 +43,7 @@ pub(super) fn decode(options: &Options) -> Result<(), Failure> {
         Some(given) if !given.from_environment => Some(read_keys(given.text)?),
         _ => None,
     };
-    let path = options.operands().next().unwrap_or("-");
+    let path = options.operands.first().copied().unwrap_or("-");
     let mut sink = super::write;
     let mut buffer = [0; input::BUFFER_BYTES];
     let mut input = Input::open(path, &mut buffer)?;

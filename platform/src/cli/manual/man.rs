@@ -2,11 +2,10 @@
 
 use std::fmt::Write;
 
-use super::{options, unpacked};
-use crate::cli::commands::{COMMANDS, Command};
+use super::options;
+use crate::cli::commands::COMMANDS;
 use crate::cli::help::{ABOUT, ABOUT_OPTIONS};
-use crate::cli::options::Opt;
-use crate::cli::packed::Packed;
+use crate::cli::table::{Command, Opt};
 
 /// Returns the man page midge(1).
 pub fn man_page() -> String {
@@ -19,7 +18,7 @@ pub fn man_page() -> String {
     );
     out += ".SH SYNOPSIS\n.nf\n";
     for command in &COMMANDS {
-        for usage in command.usage.lines() {
+        for usage in command.page.usage().lines() {
             let _ = writeln!(out, ".B midge {}", escaped(usage));
         }
     }
@@ -32,14 +31,14 @@ pub fn man_page() -> String {
 }
 
 fn about_command(out: &mut String, command: &Command) {
-    let summary = escaped(&sentence(command.summary));
+    let summary = escaped(&sentence(command.page.summary()));
     let _ = writeln!(out, ".SS midge {}\n{summary}", command.name());
     for option in options(command) {
         about_option(out, option);
     }
-    paragraphs(out, command.notes);
+    paragraphs(out, command.page.notes());
     for topic in command.options.iter().filter_map(|group| group.topic) {
-        paragraphs(out, topic.notes);
+        paragraphs(out, topic.notes());
     }
 }
 
@@ -48,13 +47,13 @@ fn about_option(out: &mut String, option: &Opt) {
         option.letter.map(char::from).map_or(String::new(), |letter| format!("\\-{letter}, "));
     let long = escaped(&format!("--{}", option.name()));
     let value = if option.takes_value() { format!(" {}", option.value()) } else { String::new() };
-    let (value, help) = (escaped(&value), escaped(&unpacked(option.help)));
+    let (value, help) = (escaped(&value), escaped(option.help()));
     let _ = writeln!(out, ".TP\n\\fB{letter}{long}\\fR{value}\n{help}");
 }
 
 /// Writes paragraphs, and keeps their line breaks.
-fn paragraphs(out: &mut String, text: Packed) {
-    for paragraph in unpacked(text).split("\n\n").filter(|paragraph| !paragraph.is_empty()) {
+fn paragraphs(out: &mut String, text: &str) {
+    for paragraph in text.split("\n\n").filter(|paragraph| !paragraph.is_empty()) {
         let lines: Vec<String> = paragraph.lines().map(escaped).collect();
         let _ = writeln!(out, ".PP\n{}", lines.join("\n.br\n"));
     }

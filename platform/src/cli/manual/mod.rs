@@ -7,9 +7,8 @@ mod tests;
 
 use midge::State;
 
-use super::commands::{COMMANDS, Command};
-use super::options::{HELP, Opt, Topic};
-use super::packed::{Packed, TEXT_BYTES};
+use super::commands::COMMANDS;
+use super::table::{Command, HELP, Opt, Page};
 use crate::sys::logger;
 
 pub use man::man_page;
@@ -43,16 +42,16 @@ impl Values {
 
     /// The suggestions for the arguments of a command.
     fn of_operands(command: &Command) -> Self {
-        if command.operands.has_program() {
+        if command.operands.has_program {
             return Self::Files;
         }
-        let forms: Vec<&str> = command.usage.lines().collect();
+        let forms: Vec<&str> = command.page.usage().lines().collect();
         if forms.len() > 1 {
             // For example, `midge config` has the forms `config get` and `config set`.
             let verbs = forms.iter().filter_map(|form| form.split(' ').nth(1));
             return Self::Words(verbs.map(String::from).collect());
         }
-        let last = command.usage.split(' ').next_back().unwrap_or_default();
+        let last = command.page.usage().split(' ').next_back().unwrap_or_default();
         Self::of(last.trim_matches(['[', ']']))
     }
 }
@@ -61,11 +60,8 @@ fn options(command: &Command) -> impl Iterator<Item = &'static Opt> {
     command.options.iter().flat_map(|group| group.options).chain([&HELP])
 }
 
-fn topics() -> impl Iterator<Item = &'static Topic> {
+fn topics() -> impl Iterator<Item = Page> {
     let groups = COMMANDS.iter().flat_map(|command| command.options);
     groups.filter_map(|group| group.topic)
 }
 
-fn unpacked(text: Packed) -> String {
-    text.unpack(&mut [0; TEXT_BYTES]).into()
-}

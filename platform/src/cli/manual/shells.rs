@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::{Values, options, topics, unpacked};
+use super::{Values, options, topics};
 use crate::cli::commands::COMMANDS;
 
 /// What can stand in place of a command.
@@ -14,7 +14,7 @@ fn names() -> String {
 
 /// What `midge help` explains.
 fn help_names() -> String {
-    topics().fold(names(), |names, topic| names + " " + topic.name)
+    topics().fold(names(), |names, topic| names + " " + topic.name())
 }
 
 /// Completions for bash. Read them with `source`, or store them as `midge` in bash's directory of completions.
@@ -65,7 +65,7 @@ fn bash_values(values: &Values) -> String {
 pub fn zsh() -> String {
     let mut out = String::from("#compdef midge\n_midge() {\n    local -a commands=(\n");
     for command in &COMMANDS {
-        let _ = writeln!(out, "        {}", quoted(&with_summary(command.name(), command.summary)));
+        let _ = writeln!(out, "        {}", quoted(&with_summary(command.name(), command.page.summary())));
     }
     out += "        'help:help of a command'\n    )\n";
     out += "    if (( CURRENT == 2 )); then\n        _describe -t commands command commands\n";
@@ -74,7 +74,7 @@ pub fn zsh() -> String {
         let _ = write!(out, "    {}) _arguments -s", command.name());
         for option in options(command) {
             // `_arguments` takes this text in brackets, so the text itself must not contain any.
-            let text = unpacked(option.help).replace('[', "(").replace(']', ")");
+            let text = option.help().replace('[', "(").replace(']', ")");
             let (equals, value) = if option.takes_value() {
                 let values = zsh_values(&Values::of(option.value()));
                 ("=", format!(":{}:{values}", zsh_word(option.value())))
@@ -92,7 +92,7 @@ pub fn zsh() -> String {
     }
     out += "    help) commands+=(";
     for topic in topics() {
-        out += &quoted(&with_summary(topic.name, topic.summary));
+        out += &quoted(&with_summary(topic.name(), topic.summary()));
         out += " ";
     }
     out += ")\n";
@@ -122,7 +122,7 @@ fn zsh_values(values: &Values) -> String {
 pub fn fish() -> String {
     let mut out = String::from("# fish completion for midge\ncomplete -c midge -f\n");
     for command in &COMMANDS {
-        let (name, text) = (command.name(), quoted(command.summary));
+        let (name, text) = (command.name(), quoted(command.page.summary()));
         let _ = writeln!(out, "complete -c midge -n __fish_use_subcommand -a {name} -d {text}");
     }
     out += "complete -c midge -n __fish_use_subcommand -a help -d 'help of a command'\n";
@@ -140,7 +140,7 @@ pub fn fish() -> String {
                 (true, Values::Files) => " -r -F".into(),
                 (true, Values::Nothing) => " -x".into(),
             };
-            let text = quoted(&unpacked(option.help));
+            let text = quoted(option.help());
             let _ = writeln!(out, "{begin} -l {}{letter}{value} -d {text}", option.name());
         }
         match Values::of_operands(command) {

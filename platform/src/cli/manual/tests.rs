@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::{Values, bash, fish, man_page, options, unpacked, zsh};
+use super::{Values, bash, fish, man_page, options, zsh};
 use crate::cli::commands::COMMANDS;
 
 #[test]
@@ -27,10 +27,10 @@ fn man_page_and_completions_have_every_command_and_option() {
 #[test]
 fn names_and_summaries_of_commands_fit_two_columns_and_every_option_has_help() {
     for command in &COMMANDS {
-        assert!((1..=27).contains(&command.summary.len()), "{}", command.name());
+        assert!((1..=27).contains(&command.page.summary().len()), "{}", command.name());
         assert!(command.name().len() <= 9, "{}", command.name());
         for option in options(command) {
-            assert!(!unpacked(option.help).is_empty(), "{} --{}", command.name(), option.name());
+            assert!(!option.help().is_empty(), "{} --{}", command.name(), option.name());
         }
     }
 }

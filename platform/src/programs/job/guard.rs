@@ -323,14 +323,6 @@ mod tests {
             None
         }
 
-        fn trouble(&self) -> &str {
-            ""
-        }
-
-        fn silence(&self) -> Option<crate::programs::job::Silence> {
-            None
-        }
-
         fn release(&mut self) {}
     }
 

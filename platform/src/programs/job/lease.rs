@@ -4,8 +4,8 @@ use std::os::fd::BorrowedFd;
 
 use midge::{Duration, Instant};
 
-use super::{ALARM_MARGIN, Silence};
 use crate::sys::monotonic::now_and_slept;
+use super::ALARM_MARGIN;
 
 /// An instant, and for how many nanoseconds the machine had slept by then. [`now_and_slept`] returns both.
 pub(crate) type Moment = (Instant, i64);
@@ -95,13 +95,6 @@ pub(crate) trait Lease {
     /// Becomes readable when an answer comes.
     fn source(&self) -> Option<BorrowedFd<'_>>;
 
-    /// The problem that keeps this node from getting the lease, according to the last answer. Empty if another node
-    /// holds the lease, because that is no problem.
-    fn trouble(&self) -> &str;
-
-    /// Why the last request has no answer; `None` if it has one.
-    fn silence(&self) -> Option<Silence>;
-
     /// Tells the agent that a job waits or runs. Only the wrapper calls this, because only it lives as long as the job.
     /// Returns when to call this again.
     fn show_job(&mut self, _: Instant) -> Instant {
@@ -110,12 +103,6 @@ pub(crate) trait Lease {
 
     /// This process is the guard. It closes its copy of what [`show_job`](Self::show_job) has opened.
     fn enter_guard(&mut self) {}
-
-    /// The command must not start before this instant, even if this node holds the lease. Call this after
-    /// [`Answer::Held`].
-    fn earliest_start(&self) -> Instant {
-        Instant::ZERO
-    }
 
     /// Checks whether another node certainly holds the lease, while the command ends. Then the last [`Certificate`] was
     /// wrong: for example, the whole machine was paused, and its clocks stood still. Returns the answer, and when to
@@ -127,12 +114,6 @@ pub(crate) trait Lease {
     /// Whether the agent has noticed a disruption since the last [`Answer::Held`]. The clocks may have stood still, so
     /// the last [`Certificate`] may have ended long ago.
     fn is_disrupted(&self) -> bool {
-        false
-    }
-
-    /// The command has waited for its start, and the machine may have been paused meanwhile. Returns `true` if the
-    /// command needs another [`Answer::Held`].
-    fn confirm_again(&mut self) -> bool {
         false
     }
 

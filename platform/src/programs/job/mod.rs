@@ -26,7 +26,6 @@ mod lease;
 mod priority;
 mod shared;
 mod signals;
-mod silence;
 mod throttling;
 mod tree;
 mod wrapper;
@@ -45,7 +44,6 @@ pub(crate) use command::Command;
 pub(crate) use input::InputPosition;
 pub(crate) use lease::{Answer, Certificate, Lease, Moment};
 pub(crate) use signals::Signals;
-pub(crate) use silence::Silence;
 pub(crate) use throttling::default_start_delay;
 pub(crate) use wrapper::{Wish, Wrapper};
 

@@ -1,0 +1,295 @@
+//! `midge lead` and `midge lock`: run a command while this node holds a lease.
+//!
+//! This file waits for the lease, and decides what follows a run of the command. [`lease`] gets the lease from the
+//! agent, with the questions of [`leadership`] or of [`lock`]. [`crate::programs::job`] ends the command in time.
+
+mod asker;
+mod leadership;
+mod lease;
+mod lock;
+
+use core::{fmt, mem};
+use std::ffi::CStr;
+use std::os::fd::AsFd;
+
+use midge::lock::LEASE;
+use midge::{Duration, Instant};
+use nix::errno::Errno;
+use nix::unistd::getpid;
+use nix::sys::signal::SigSet;
+
+use super::Failure;
+use super::connection::{TIMEOUT, find_agent};
+use super::options::Options;
+use crate::programs::child::reap_inherited;
+use crate::programs::job::{
+    Answer, Certificate, Command, InputPosition, Lease, Loss, Outcome, Wish, Wrapper,
+    default_start_delay, wait,
+};
+use crate::sys::logger::{self, complain};
+use crate::sys::os::{self, Reason};
+use crate::sys::socket::PATH_BYTES;
+use crate::sys::text::Excerpt;
+use leadership::Leadership;
+use lease::{AgentLease, Source};
+use lock::Lock;
+
+/// The exit status when the time of `--wait` is over, as with timeout(1).
+const WAIT_TIMED_OUT: i32 = 124;
+
+/// Voters usually elect a new leader within this time.
+const ELECTION_TIME: Duration = Duration::from_secs(5);
+
+/// The wait without `--wait`.
+const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
+
+struct Job {
+    command: Command<'static>,
+    wrapper: Wrapper,
+    lease: AgentLease,
+    /// The name of the lock; `None` for `midge lead`.
+    lock: Option<&'static str>,
+    /// The values of `--wait`, `--start-delay` and `--quiet`.
+    timeout: Option<Duration>,
+    delay: Option<Duration>,
+    is_quiet: bool,
+    /// When the time of `--wait` is over.
+    deadline: Instant,
+    /// The newest fencing token, and when the command may start with it.
+    token: Option<u64>,
+    start_at: Instant,
+    /// The command has run, and midge has ended it.
+    has_run: bool,
+}
+
+/// If the command ends by itself, this process ends with the same status. If the lease is lost, `midge lead` waits for
+/// it again, and `midge lock` fails.
+pub(super) fn run(options: &Options) -> Result<(), Failure> {
+    let (timeout, delay) = (options.time("wait")?, options.time("start-delay")?);
+    if { options.program }.next().is_none() {
+        return Err(Failure::usage(format_args!("no command given; put it after --")));
+    }
+    let command = Command { words: options.program, environment: options.environment, variables: &[] };
+    // Report a missing command now: this node may get the lease much later.
+    command.exit_if_unusable();
+    let (_, path) = find_agent(options)?;
+    // A reader of stderr that stalls must not keep midge from starting the command, or from handling signals.
+    logger::never_wait();
+    let wrapper = Wrapper::new().map_err(|error| cannot_run(&command, error))?;
+    let (lock, deadline) = (options.operands.first().copied(), deadline_after(timeout));
+    let slots = options.last("slots").map_or("1", |value| value.text);
+    let source = match lock {
+        Some(name) => Source::Lock(Lock::new(name, slots, deadline)),
+        None => Source::Leadership(Leadership::new()),
+    };
+    let mut job = Job {
+        command,
+        wrapper,
+        lease: AgentLease::new(path, source),
+        lock,
+        timeout,
+        delay,
+        is_quiet: lock.is_some() || options.has("quiet"),
+        deadline,
+        token: None,
+        start_at: Instant::ZERO,
+        has_run: false,
+    };
+    job.run()
+}
+
+fn deadline_after(timeout: Option<Duration>) -> Instant {
+    os::now() + timeout.unwrap_or(CENTURY)
+}
+
+impl Job {
+    fn run(&mut self) -> Result<(), Failure> {
+        let mut first_position = None;
+        loop {
+            let held = self.wait_for_start()?;
+            first_position.get_or_insert_with(InputPosition::now).restore();
+            let (outcome, wish) = self.run_once(held)?;
+            let loss = match outcome {
+                Outcome::Exited(status) => os::exit(status.into()),
+                Outcome::Killed(signal) => die_of_signal(signal),
+                Outcome::Lost(loss) => loss,
+            };
+            // The command does not start if midge was so slow that too little of the lease was left.
+            let has_started = self.wrapper.has_started();
+            if has_started {
+                self.report_loss(loss);
+                (self.has_run, self.deadline) = (true, deadline_after(self.timeout));
+            }
+            let runs_again = self.lock.is_none() && self.timeout != Some(Duration::ZERO);
+            match wish {
+                Wish::None if runs_again || !has_started => {}
+                Wish::None | Wish::NoRestart => return Err(Failure::Failed),
+                Wish::End(signal) => die_of_signal(signal),
+            }
+        }
+    }
+
+    fn run_once(&mut self, held: (u64, Certificate)) -> Result<(Outcome, Wish), Failure> {
+        let token = variable(format_args!("MIDGE_TOKEN={}\0", held.0));
+        let api = variable(format_args!("MIDGE_API={}\0", self.lease.path()));
+        let variables = &[&token, &api].map(|text| CStr::from_bytes_until_nul(text.as_bytes()).unwrap_or_default());
+        let command = Command { variables, ..self.command };
+        let ended = self.wrapper.run(&command, &mut self.lease, held).map_err(|error| {
+            self.lease.release();
+            cannot_run(&command, error)
+        })?;
+        let overrun_ms = self.wrapper.overrun().as_micros().div_ceil(1_000);
+        if overrun_ms > 0 {
+            complain(format_args!(
+                "{command} may have run for {overrun_ms} ms after the lease, because midge was paused or got no \
+                 processor time; see --start-delay"
+            ));
+        }
+        Ok(ended)
+    }
+
+    /// Waits until this node holds the lease, and the start delay is over. Returns the fencing token, and for how long
+    /// the lease is certainly held.
+    fn wait_for_start(&mut self) -> Result<(u64, Certificate), Failure> {
+        let first_answer_by = os::now() + TIMEOUT;
+        // A new leader waits for a lease before it grants locks.
+        let usual_trouble = if self.lock.is_some() { ELECTION_TIME + LEASE } else { ELECTION_TIME };
+        let mut report_at = os::now() + usual_trouble;
+        let (mut has_waited, mut is_denied, mut has_verdict) = (false, false, false);
+        loop {
+            self.handle_signals();
+            let now = os::now();
+            let answer = self.lease.poll(now);
+            match answer {
+                Some(Answer::Held(token, certificate)) => {
+                    if !self.may_start(token, &certificate, now) {
+                        has_waited = true;
+                    } else if !(mem::take(&mut has_waited) && self.lease.confirm_again()) {
+                        return Ok((token, certificate));
+                    }
+                }
+                Some(Answer::Refused) => return Err(self.report_trouble()),
+                Some(Answer::NoAgent) if self.lease.path().is_stale_mount() => {
+                    return Err(Failure::failed(format_args!(
+                        "{} is in a mount that no agent can return to; start the container again",
+                        self.lease.path()
+                    )));
+                }
+                _ => {}
+            }
+            if let Some(answer) = answer {
+                (is_denied, has_verdict) = (!matches!(answer, Answer::Held(..)), true);
+            }
+            let has_trouble = !self.lease.trouble().is_empty();
+            // While nobody is known to hold a lock, all nodes could give up, and none would run the command.
+            let is_unclear = self.lock.is_some() && has_trouble;
+            let until = match self.deadline {
+                _ if !self.lease.has_answered() => first_answer_by,
+                deadline if is_denied && !is_unclear => deadline,
+                deadline => deadline.max(self.start_at) + TIMEOUT,
+            };
+            if now >= until {
+                self.lease.release();
+                if has_trouble || !self.is_quiet && !self.has_run {
+                    self.report_trouble();
+                }
+                if self.has_run || is_unclear || !has_verdict {
+                    return Err(Failure::Failed);
+                }
+                os::exit(WAIT_TIMED_OUT);
+            }
+            // Trouble is reported once, if it lasts longer than a change of the leader.
+            if !has_trouble {
+                report_at = now + usual_trouble;
+            } else if now >= report_at && self.lease.has_answered() && until > now + ELECTION_TIME {
+                self.report_trouble();
+                report_at = Instant::FAR_FUTURE;
+            }
+            let next = self.lease.show_job(now).min(self.lease.poll_timeout());
+            let sources = [Some(self.wrapper.signals.as_fd()), self.lease.source(), None];
+            wait(&self.wrapper.alarm, until, next, sources);
+        }
+    }
+
+    /// With a new token, the command waits for the previous holder to end its own.
+    fn may_start(&mut self, token: u64, certificate: &Certificate, now: Instant) -> bool {
+        if self.token.replace(token) != Some(token) {
+            let delay = self.delay.unwrap_or_else(default_start_delay);
+            self.start_at = self.lease.earliest_start().max(now) + delay;
+            if self.start_at > now + ELECTION_TIME + self.delay.unwrap_or(Duration::ZERO) {
+                complain(format_args!(
+                    "{} starts in {} s: another node may need this long to end it",
+                    self.command,
+                    self.start_at.since(now).as_millis() / 1_000
+                ));
+            }
+        }
+        if now < self.start_at {
+            self.lease.ask_by(self.start_at);
+        } else if certificate.is_ending(now) {
+            self.lease.set_trouble(&"too little of the lease is left when the agent answers");
+        } else {
+            return true;
+        }
+        false
+    }
+
+    fn report_trouble(&self) -> Failure {
+        let why = Some(self.lease.trouble()).filter(|why| !why.is_empty()).unwrap_or("another node does");
+        match self.lock {
+            None => Failure::failed(format_args!("this node does not lead: {why}")),
+            Some(name) => {
+                let name = Excerpt(name);
+                Failure::failed(format_args!("this node does not hold the lock `{name}`: {why}"))
+            }
+        }
+    }
+
+    fn report_loss(&self, loss: Loss) {
+        let command = &self.command;
+        match self.lock {
+            None => complain(format_args!("this node no longer leads{loss}: ended {command}")),
+            Some(name) => complain(format_args!("this node has lost the lock `{name}`{loss}: ended {command}")),
+        }
+    }
+
+    /// Handles signals while the command does not run.
+    fn handle_signals(&mut self) {
+        while let Some(received) = self.wrapper.signals.next() {
+            if received.ends_programs() {
+                self.lease.release();
+                die_of_signal(received.signal);
+            }
+        }
+        reap_inherited();
+    }
+}
+
+fn variable(text: fmt::Arguments<'_>) -> heapless::String<{ PATH_BYTES + 16 }> {
+    let mut variable = heapless::String::new();
+    // The longest path fits.
+    let _ = fmt::write(&mut variable, text);
+    variable
+}
+
+fn cannot_run(command: &Command<'_>, error: Errno) -> Failure {
+    match error {
+        Errno::ENOENT => Failure::failed(format_args!(
+            "/proc does not list the processes that {command} starts; mount the /proc of this PID namespace, and use a \
+             Linux kernel with CONFIG_PROC_CHILDREN"
+        )),
+        error => Failure::failed(format_args!("cannot run {command}: {}", Reason(error))),
+    }
+}
+
+/// Ends this process by `signal`, so that its parent learns of the signal from wait(2).
+pub(super) fn die_of_signal(signal: i32) -> ! {
+    os::reset_signal(signal);
+    // A core dump of midge would be useless.
+    os::hide_memory();
+    os::send_signal(getpid(), signal);
+    // The signal was blocked until now, and takes effect here.
+    let _ = SigSet::empty().thread_set_mask();
+    // Only the first process of a container gets here, because it cannot kill itself by a signal.
+    os::exit(128 + signal)
+}
