@@ -46,7 +46,9 @@ impl fmt::Display for Broken {
             Self::Silent => "the agent does not answer; it may be stopped or overloaded",
             Self::Ended => "the connection to the agent broke",
             Self::Nonsense => "this is no answer of a midge agent; check the path of --api",
-            Self::System(error) => return write!(f, "no connection to the agent: {}", Reason(*error)),
+            Self::System(error) => {
+                return write!(f, "no connection to the agent: {}", Reason(*error));
+            }
         })
     }
 }
@@ -103,9 +105,13 @@ impl Call {
         (self.head_end, self.body_end, self.announced) = (0, 0, 0);
         (self.expected, self.status) = (Expected::Head, 0);
         let mut head = heapless::String::<HEAD_BYTES>::new();
-        let (accept, len) = (if wants_json { "application/json" } else { "text/plain" }, body.len());
-        write!(head, "{start} HTTP/1.1\r\nHost: midge\r\nAccept: {accept}\r\nContent-Length: {len}\r\n\r\n")
-            .map_err(|_| Broken::TooLong)?;
+        let (accept, len) =
+            (if wants_json { "application/json" } else { "text/plain" }, body.len());
+        write!(
+            head,
+            "{start} HTTP/1.1\r\nHost: midge\r\nAccept: {accept}\r\nContent-Length: {len}\r\n\r\n"
+        )
+        .map_err(|_| Broken::TooLong)?;
         // A request fits into the buffer of a new socket. If the agent has closed the connection, its answer says why.
         let _ = socket.send(head.as_bytes()).and_then(|_| socket.send(body));
         self.socket = Some(socket);
@@ -152,7 +158,8 @@ impl Call {
                 (Expected::ChunkSize, _) => match httparse::parse_chunk_size(rest) {
                     Ok(Complete((len, size))) => {
                         self.announced = size;
-                        self.expected = if size > 0 { Expected::EndOfChunk } else { Expected::Nothing };
+                        self.expected =
+                            if size > 0 { Expected::EndOfChunk } else { Expected::Nothing };
                         len
                     }
                     Ok(Partial) => return Ok(false),
@@ -189,7 +196,8 @@ impl Call {
         let mut headers = [httparse::EMPTY_HEADER; HEADERS];
         let mut head = httparse::Response::new(&mut headers);
         head.parse(&self.bytes).ok()?;
-        let header = head.headers.iter().find(|it| same_word(it.name.as_bytes(), name.as_bytes()))?;
+        let header =
+            head.headers.iter().find(|it| same_word(it.name.as_bytes(), name.as_bytes()))?;
         str::from_utf8(header.value).ok()
     }
 

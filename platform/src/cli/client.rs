@@ -32,7 +32,13 @@ pub(super) struct Client<'a> {
 
 impl<'a> Client<'a> {
     pub(super) fn new(options: &'a Options) -> Self {
-        Self { options, wants_json: options.has("json"), body: &[], timeout: TIMEOUT, call: Call::default() }
+        Self {
+            options,
+            wants_json: options.has("json"),
+            body: &[],
+            timeout: TIMEOUT,
+            call: Call::default(),
+        }
     }
 
     /// Returns the body of the answer.
@@ -145,7 +151,8 @@ pub(super) fn repeat(
         return get(&mut write);
     }
     // A terminal is cleared before each answer. Files, pipes and dumb terminals get an empty line between the answers.
-    let clears = options.environment.variable("TERM") != Some("dumb") && isatty(os::stdout()) == Ok(true);
+    let clears =
+        options.environment.variable("TERM") != Some("dumb") && isatty(os::stdout()) == Ok(true);
     let mut before = if clears { CLEAR_SCREEN } else { b"" };
     loop {
         let mut written = Ok(());
@@ -165,5 +172,9 @@ pub(super) fn repeat(
 
 /// Waits for this time. Returns an error as soon as the program that reads the output has gone.
 pub(super) fn check_reader(time: Duration) -> Result<(), Failure> {
-    if wait_for(os::stdout(), PollFlags::empty(), time) { Err(Failure::OutputClosed) } else { Ok(()) }
+    if wait_for(os::stdout(), PollFlags::empty(), time) {
+        Err(Failure::OutputClosed)
+    } else {
+        Ok(())
+    }
 }

@@ -47,10 +47,15 @@ pub(super) static COMMANDS: [Command; 26] = [
         run: agent::run,
     },
     Command {
-        page: page!("members [OPTION ...]", "who is in the cluster", "example: midge members --watch"),
+        page: page!(
+            "members [OPTION ...]",
+            "who is in the cluster",
+            "example: midge members --watch"
+        ),
         options: &[
             group(&[
-                option!("quiet", "print only addresses; without --state, of live members").letter(b'q'),
+                option!("quiet", "print only addresses; without --state, of live members")
+                    .letter(b'q'),
                 option!("state S,...", "only members that are alive, suspect, failed or left"),
                 TAG,
             ]),
@@ -103,7 +108,11 @@ pub(super) static COMMANDS: [Command; 26] = [
              example: midge lead --wait 0 --quiet -- ./nightly-report"
         ),
         options: &[
-            group(&[WAIT, option!("quiet", "do not say that another node leads").letter(b'q'), START_DELAY]),
+            group(&[
+                WAIT,
+                option!("quiet", "do not say that another node leads").letter(b'q'),
+                START_DELAY,
+            ]),
             ASK,
         ],
         operands: Operands::ZERO.and_program(),
@@ -118,7 +127,11 @@ pub(super) static COMMANDS: [Command; 26] = [
              example: midge lock backup --wait 0 -- ./backup"
         ),
         options: &[
-            group(&[option!("slots N", "let N programs hold the lock at once; default 1"), WAIT, START_DELAY]),
+            group(&[
+                option!("slots N", "let N programs hold the lock at once; default 1"),
+                WAIT,
+                START_DELAY,
+            ]),
             ASK,
         ],
         operands: Operands::ONE.and_program(),
@@ -163,7 +176,10 @@ pub(super) static COMMANDS: [Command; 26] = [
         ),
         options: &[
             group(&[
-                option!("exec CMD", "run CMD without a shell; it reads the message from stdin, and prints the answer"),
+                option!(
+                    "exec CMD",
+                    "run CMD without a shell; it reads the message from stdin, and prints the answer"
+                ),
                 option!("kind send|broadcast", "only messages of this kind"),
             ]),
             ASK,
@@ -172,7 +188,11 @@ pub(super) static COMMANDS: [Command; 26] = [
         run: inbox::inbox,
     },
     Command {
-        page: page!("voters [OPTION ...]", "who elects the leader", "example: midge voters --watch"),
+        page: page!(
+            "voters [OPTION ...]",
+            "who elects the leader",
+            "example: midge voters --watch"
+        ),
         options: &[SHOW],
         operands: Operands::ZERO,
         run: requests::voters,
@@ -228,7 +248,10 @@ pub(super) static COMMANDS: [Command; 26] = [
             "True time is between earliest and latest. Exit status 1: the error is unknown.\n\n\
              example: midge clock --segment /var/run/clockbound/shm0"
         ),
-        options: &[group(&[option!("segment PATH", "read this file of ClockBound; needs no agent")]), SHOW],
+        options: &[
+            group(&[option!("segment PATH", "read this file of ClockBound; needs no agent")]),
+            SHOW,
+        ],
         operands: Operands::ZERO,
         run: clock::clock,
     },
@@ -240,7 +263,10 @@ pub(super) static COMMANDS: [Command; 26] = [
              example: midge events --since 0 | grep member_failed"
         ),
         options: &[
-            group(&[option!("since ID", "begin after this event; 0: with the oldest one"), JSON_LINES]),
+            group(&[
+                option!("since ID", "begin after this event; 0: with the oldest one"),
+                JSON_LINES,
+            ]),
             ASK,
         ],
         operands: Operands::ZERO,
@@ -333,7 +359,10 @@ pub(super) static COMMANDS: [Command; 26] = [
              example: midge key use 0123456789abcdef"
         ),
         options: &[
-            group(&[option!("without ADDR,...", "do not ask these members; locks=no: no midge-mini")]),
+            group(&[option!(
+                "without ADDR,...",
+                "do not ask these members; locks=no: no midge-mini"
+            )]),
             SHOW,
         ],
         operands: Operands::ANY,

@@ -25,7 +25,8 @@ pub(super) fn cluster(options: &Options) -> Result<&'static str, Failure> {
 /// # Errors
 /// The value is not a valid name of a cluster.
 pub(crate) fn check_cluster(value: &Value) -> Result<&'static str, OptionError> {
-    validate_cluster(value.text).map_err(|error| OptionError::Value(*value, Wrong::Config(error)))?;
+    validate_cluster(value.text)
+        .map_err(|error| OptionError::Value(*value, Wrong::Config(error)))?;
     Ok(value.text)
 }
 
@@ -69,7 +70,9 @@ pub(super) fn find_agent(options: &Options) -> Result<(Socket, SocketPath), Fail
         }
     }
     let (what, remedy) = match error {
-        Errno::EACCES => ("this user may not use the API of the agent", "Use sudo, or join its --api-group"),
+        Errno::EACCES => {
+            ("this user may not use the API of the agent", "Use sudo, or join its --api-group")
+        }
         Errno::EAGAIN => ("the agent does not answer", "It may be stopped or overloaded"),
         _ => ("no agent", "Start one, or choose another one with --cluster or --api"),
     };

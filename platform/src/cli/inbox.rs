@@ -47,9 +47,12 @@ struct Inbox {
 
 pub(super) fn inbox(options: &Options) -> Result<(), Failure> {
     let Some(exec) = options.last("exec") else {
-        return Err(Failure::usage(format_args!("--exec CMD is missing: the program that answers")));
+        return Err(Failure::usage(format_args!(
+            "--exec CMD is missing: the program that answers"
+        )));
     };
-    let query = match options.last("kind").map(|value| (value, among(value.text, "send broadcast"))) {
+    let query = match options.last("kind").map(|value| (value, among(value.text, "send broadcast")))
+    {
         None => "",
         Some((_, Some(0))) => "?kind=send",
         Some((_, Some(_))) => "?kind=broadcast",
@@ -64,7 +67,8 @@ pub(super) fn inbox(options: &Options) -> Result<(), Failure> {
         return Err(Failure::failed(format_args!("{exec}: {why}")));
     }
     let (_, path) = find_agent(options)?;
-    let cannot = |error| Failure::failed(format_args!("cannot wait for signals: {}", Reason(error)));
+    let cannot =
+        |error| Failure::failed(format_args!("cannot wait for signals: {}", Reason(error)));
     let (signals, poll) = (Signals::new().map_err(cannot)?, Poll::new().map_err(cannot)?);
     poll.add(&signals, SIGNALS, Interest::Read).map_err(cannot)?;
     Inbox { path, command, environment, signals, poll, call: Call::default() }.run(query)
@@ -105,17 +109,23 @@ impl Inbox {
                 // The agent has ended, and has forgotten the message.
                 Err(error) if error.is_no_agent() => return,
                 Ok(500..) | Err(_) if os::now() < until => self.wait(RETRY_MS.into()),
-                Ok(_) => return complain(format_args!("the agent refuses the answer: {}", self.call.error())),
+                Ok(_) => {
+                    return complain(format_args!(
+                        "the agent refuses the answer: {}",
+                        self.call.error()
+                    ));
+                }
                 Err(error) => return complain(format_args!("{error}")),
             }
         }
     }
 
     /// Runs the program for the message in `call`. Returns the length of its answer, or `None` if it has failed.
-    fn execute(&self, answer: &mut [u8]) -> Option<usize> {
-        let Self { path, command, environment, call, .. } = self;
+    fn execute(&mut self, answer: &mut [u8]) -> Option<usize> {
+        let Self { path, command, environment, call, .. } = &*self;
         let header = |name| call.header(name).unwrap_or_default();
-        let (kind, from, token) = (header("midge-kind"), header("midge-from"), header("midge-token"));
+        let (kind, from, token) =
+            (header("midge-kind"), header("midge-from"), header("midge-token"));
         let (token_name, end) = if token.is_empty() { ("", "") } else { ("MIDGE_TOKEN=", "\0") };
         let mut variables = heapless::String::<VARIABLES_BYTES>::new();
         // The longest path and address fit.

@@ -128,13 +128,18 @@ impl Options {
                         // An option is no value. It follows if a shell variable is empty: `--state-dir $DIR --bootstrap`.
                         (true, None) => next_word(&mut rest)?
                             .filter(|text| *text != "--" && find_long(text).is_none())
-                            .ok_or_else(|| Failure::usage(format_args!("--{name}: the value is missing")))?,
+                            .ok_or_else(|| {
+                                Failure::usage(format_args!("--{name}: the value is missing"))
+                            })?,
                     };
                     self.add(option, text);
                 }
                 [b'-', letters @ ..] if !letters.is_empty() => {
                     for letter in letters {
-                        self.add(find(&|option| option.letter == Some(*letter)).ok_or_else(unknown)?, ON);
+                        self.add(
+                            find(&|option| option.letter == Some(*letter)).ok_or_else(unknown)?,
+                            ON,
+                        );
                     }
                 }
                 _ => self.add_operand(command, argument)?,
@@ -144,7 +149,11 @@ impl Options {
     }
 
     fn add(&mut self, option: &Opt, text: &'static str) {
-        self.values.push(Value { text: trim(text), option: option.name(), from_environment: false });
+        self.values.push(Value {
+            text: trim(text),
+            option: option.name(),
+            from_environment: false,
+        });
     }
 
     /// A surplus operand is an error even after `-h`, which may be meant for a program: `midge lock redis-cli -h db`.
@@ -160,7 +169,8 @@ impl Options {
     /// An unknown variable is no error, because it may belong to another command.
     fn read_variables(&mut self, command: &Command) -> Result<(), Failure> {
         for (name, text) in Variables(self.environment) {
-            let Some(option) = find(command.options, &|option| is_variable(name, option.name())) else {
+            let Some(option) = find(command.options, &|option| is_variable(name, option.name()))
+            else {
                 continue;
             };
             let Some(text) = text else {
@@ -278,7 +288,8 @@ pub(super) fn unknown_variables(
         // midge sets some variables for the programs that it runs. For a service `midge` or `midge-web`, Kubernetes
         // sets `MIDGE_WEB_SERVICE_HOST`, `MIDGE_WEB_PORT_80_TCP_ADDR`, `MIDGE_WEB_PORT=tcp://10.0.0.1:80` and others.
         // `MIDGE_HTTP_PORT=80` is a mistake.
-        let is_mistaken_port = name.ends_with("_PORT") && value.is_some_and(|it| cut(it, b':').is_none());
+        let is_mistaken_port =
+            name.ends_with("_PORT") && value.is_some_and(|it| cut(it, b':').is_none());
         let is_foreign = |word| match word {
             "EVENT" | "MESSAGE" => name.starts_with(word),
             "KEY" | "TOKEN" => name == word,

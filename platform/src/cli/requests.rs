@@ -150,7 +150,9 @@ pub(super) fn config(options: &Options) -> Result<(), Failure> {
     let changes = match &options.operands[..] {
         [] | ["get"] => return show(options, format_args!("GET /v1/config")),
         ["set", changes @ ..] if !changes.is_empty() => changes,
-        _ => return Err(Failure::usage(format_args!("say `config get` or `config set KEY=VALUE`"))),
+        _ => {
+            return Err(Failure::usage(format_args!("say `config get` or `config set KEY=VALUE`")));
+        }
     };
     // In one request, so that nothing changes if one value is wrong.
     let mut query = Query::default();
@@ -168,7 +170,9 @@ pub(super) fn recover(options: &Options) -> Result<(), Failure> {
     match (options.last_unless("plan", "force").is_some_and(Value::is_on), options.given("force")) {
         (true, None) => show(options, format_args!("GET /v1/recover")),
         (false, Some(_)) => change(options, "recover?force=", "1"),
-        _ => Err(Failure::usage(format_args!("give --plan first, then --force if the plan is right"))),
+        _ => Err(Failure::usage(format_args!(
+            "give --plan first, then --force if the plan is right"
+        ))),
     }
 }
 
@@ -250,7 +254,11 @@ pub(super) fn key(options: &Options) -> Result<(), Failure> {
     let (verb, key) = match options.operands[..] {
         [] | ["list"] => return client.show(format_args!("GET /v1/keys")),
         [verb @ ("use" | "remove"), key] => (verb, key),
-        _ => return Err(Failure::usage(format_args!("say `key list`, `key use KEY` or `key remove KEY`"))),
+        _ => {
+            return Err(Failure::usage(format_args!(
+                "say `key list`, `key use KEY` or `key remove KEY`"
+            )));
+        }
     };
     // A user could give the key itself by mistake. The key must be neither sent nor printed.
     if parse_id(key).is_none() {
@@ -308,7 +316,11 @@ fn send_message(
         return Err(Failure::usage(format_args!("a message has at most {MESSAGE_BYTES} bytes")));
     }
     let ms = timeout.as_millis();
-    client.begin(format_args!("POST /v1/{route}?timeout={}.{:03}{query}", ms / 1_000, ms % 1_000))?;
+    client.begin(format_args!(
+        "POST /v1/{route}?timeout={}.{:03}{query}",
+        ms / 1_000,
+        ms % 1_000
+    ))?;
     read_answer(&mut client)
 }
 

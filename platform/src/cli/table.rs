@@ -39,7 +39,9 @@ macro_rules! option {
 /// Makes a [`Page`] from its usage, its summary and its notes.
 macro_rules! page {
     ($usage:literal, $summary:literal, $notes:literal $(,)?) => {
-        $crate::cli::table::Page($crate::cli::table::Texts(concat!($usage, "\t", $summary, "\t", $notes)))
+        $crate::cli::table::Page($crate::cli::table::Texts(concat!(
+            $usage, "\t", $summary, "\t", $notes
+        )))
     };
 }
 
@@ -65,7 +67,12 @@ impl Opt {
     }
 
     /// Checks a value of this option of the agent, and stores it.
-    pub(crate) fn apply(&self, settings: &mut Settings, seeds: &mut Seeds, value: Value) -> Result<(), OptionError> {
+    pub(crate) fn apply(
+        &self,
+        settings: &mut Settings,
+        seeds: &mut Seeds,
+        value: Value,
+    ) -> Result<(), OptionError> {
         let Some(set) = self.set else { return Ok(()) };
         set(settings, seeds, value.text).map_err(|wrong| OptionError::Value(value, wrong))
     }

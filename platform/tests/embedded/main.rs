@@ -386,7 +386,7 @@ fn start_errors_have_types_and_the_texts_of_the_command_line() {
     for (builder, text) in [
         (builder("a").join(["x y"]), "--join: `x y`: "),
         (builder("a").cluster(""), "--cluster: ``: "),
-        (builder(""), "--name: `` (0 bytes): "),
+        (builder(""), "--name: ``: "),
         (builder("a").api(""), "--api: `` is not the path of a socket"),
         (builder("a").bootstrap(), "--bootstrap, --bootstrap-members, --bootstrap-cmd: add "),
         (builder("a").tag("role", "web,zone=eu"), "--tag: "),

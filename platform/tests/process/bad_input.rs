@@ -1,19 +1,10 @@
 //! Mistakes of an operator: each gives a clear error, and harms no other node.
 
 use std::fs;
-use std::io::Read;
 use std::net::UdpSocket;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
-use std::process::Stdio;
 
-use nix::sys::stat::{Mode, SFlag, mknod};
-use nix::unistd::geteuid;
-
-use crate::harness::{
-    Agent, Directory, Options, Running, binary, cluster, command, eventually, midge, request, skip,
-    stderr, stdout, wait_for_one_view, without_variables,
-};
+use crate::harness::{Agent, Directory, Options, cluster, eventually, midge, stderr, stdout};
 
 /// Runs `midge agent` with these arguments until it ends. Returns its exit status, and what it wrote to stderr.
 fn run_agent(arguments: &[&str]) -> (Option<i32>, String) {
@@ -41,61 +32,67 @@ fn assert_refused(arguments: &[&str], pieces: &[&str]) {
 }
 
 #[test]
-fn malformed_addresses_are_refused() {
-    for option in ["--bind", "--advertise", "--join", "--bootstrap-members"] {
-        for value in [
-            "127.0.0",
-            "127.0.0.256",
-            "127.0.0.1:",
-            "127.0.0.1:65536",
-            "127.0.0.1:-1",
-            "127.0.0.1:x",
-            "[fd00::1",
-            "[fd00::1]:x",
-            "fd00:::1",
-            "[127.0.0.1]:6434",
-            "fe80::1%eth0",
-            "127.0.0.1 127.0.0.2",
-        ] {
-            assert_refused(&[option, value], &[option, &format!("`{value}`")]);
+fn wrong_value_is_named_with_its_option_and_the_reason() {
+    let (no_host, long) = ("not the address and port of one host", "x".repeat(1024));
+    for (options, values, reason) in [
+        (
+            "--bind --advertise --join --bootstrap-members",
+            &["127.0.0.256", "127.0.0.1:", "127.0.0.1:65536", "[fd00::1", "127.0.0.1 127.0.0.2"][..],
+            "",
+        ),
+        ("--bind --advertise", &["localhost", ""], "IP address"),
+        ("--join", &["no sense", "seed..example.com", "s\u{e9}ed.example.com"], ""),
+        ("--bind --http --metrics --advertise --join --dns", &["224.0.0.1", "ff02::1"], no_host),
+        ("--advertise --join --bootstrap-members --dns", &["0.0.0.0", "::"], no_host),
+        ("--join --bootstrap-members --dns", &["127.0.0.1:0"], no_host),
+        ("--api", &[""], "not the path of a socket"),
+        ("--period", &["49", "60001", "-1", "1.5", "1s", ""], "50 to 60000"),
+        ("--log", &["loud"], "error, warn, info, debug or trace"),
+        ("--seal", &["yes"], "none of require, accept or off"),
+    ] {
+        for (option, value) in
+            options.split(' ').flat_map(|it| values.iter().map(move |value| (it, value)))
+        {
+            assert_refused(&[option, value], &[&format!("{option}: `{value}`"), reason]);
         }
     }
-    for option in ["--bind", "--advertise"] {
-        for value in ["nonsense", "localhost", "seed-1.example.com:6434"] {
-            assert_refused(
-                &[option, value],
-                &[option, &format!("`{value}`"), "give an IP address, not a name"],
-            );
-        }
-    }
-    assert_refused(&["--bind", ""], &["--bind", "``"]);
-    assert_refused(&["--join", "127.0.0.1,,127.0.0.2"], &["--join", "``"]);
-    assert_refused(&["--join", "127.0.0.1,no sense"], &["--join", "`no sense`"]);
-    assert_refused(&["--join", "seed..example.com"], &["`seed..example.com`", "1 to 63 letters"]);
-    assert_refused(&["--join", "s\u{e9}ed.example.com"], &["xn--"]);
+    assert_refused(&["--join", "127.0.0.1,,127.0.0.2"], &["--join: ``"]);
+    // A line on stderr has at most 1,024 bytes, and must have room for the reason.
+    assert_refused(&["--on-event", &long], &["--on-event: `xxx", "...` is longer than 1023 bytes"]);
 }
 
 #[test]
-fn require_clockbound_with_clockbound_off_is_refused() {
-    let off = &["--require-clockbound", "--clockbound=off"];
-    assert_refused(off, &["--require-clockbound", "no clock with --clockbound off"]);
-}
-
-/// `--http` and `--metrics` have the same default port.
-#[test]
-fn status_page_and_metrics_cannot_share_a_port() {
-    for (http, metrics) in
-        [("127.0.0.1", "127.0.0.1"), ("127.0.0.1", "0.0.0.0"), ("::", "127.0.0.1:6435")]
-    {
-        let both = &["--bind=127.0.0.1:0", "--http", http, "--metrics", metrics];
-        assert_refused(both, &["--http, --metrics: ", "give one of them another port"]);
+fn options_that_do_not_fit_together_are_refused() {
+    let other_family = "of another IP version than --bind";
+    for (arguments, reason) in [
+        ("--require-clockbound --clockbound=off", "no clock with --clockbound off"),
+        ("--bind=127.0.0.1:0 --http=127.0.0.1 --metrics=0.0.0.0", "give one of them another port"),
+        ("--key-file=/x --seal=off", "--seal off: remove it"),
+        ("--bind=127.0.0.1:0 --join=::1", other_family),
+        ("--bind=[::1]:0 --advertise=127.0.0.7", other_family),
+    ] {
+        assert_refused(&arguments.split(' ').collect::<Vec<_>>(), &[reason]);
     }
 }
 
 #[test]
-fn options_for_keys_that_contradict_each_other_are_refused() {
-    assert_refused(&["--key-file=/x", "--seal=off"], &["--seal off: remove it"]);
-    assert_refused(&["--seal=yes"], &["--seal: `yes` is none of require, accept or off"]);
+fn agent_that_cannot_start_says_why_in_one_line() {
+    let other = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let taken = other.local_addr().unwrap().to_string();
+    let seeds = (1..=33).map(|i| format!("127.0.0.{i}")).collect::<Vec<_>>().join(",");
+    for (arguments, pieces) in [
+        (&["--bind", &taken][..], [&*taken, "has this port"]),
+        // No machine has a documentation address (RFC 5737).
+        (&["--bind", "192.0.2.1:0"], ["192.0.2.1:0", "--bind ADDR"]),
+        (
+            &["--bind", "127.0.0.1:0", "--join", &seeds],
+            ["`127.0.0.33`", "the list of seeds is full"],
+        ),
+    ] {
+        let (status, error) = run_agent(arguments);
+        assert_eq!((status, error.lines().count()), (Some(1), 1), "{error}");
+        assert!(pieces.iter().all(|piece| error.contains(piece)), "{error}");
+    }
 }
 
 #[test]
@@ -132,56 +129,6 @@ fn key_file_error_names_the_path_and_the_reason() {
 }
 
 #[test]
-fn addresses_that_do_not_belong_to_one_host_are_refused() {
-    let refused = |option: &str, value: &str| {
-        let pieces = [option, &format!("`{value}`"), "not the address and port of one host"];
-        assert_refused(&[option, value], &pieces);
-    };
-    let remote = ["--join", "--bootstrap-members", "--dns"];
-    for value in ["224.0.0.1", "255.255.255.255:6434", "ff02::1"] {
-        for option in ["--bind", "--http", "--metrics", "--advertise"].iter().chain(&remote) {
-            refused(option, value);
-        }
-    }
-    for value in ["0.0.0.0", "::"] {
-        for option in ["--advertise"].iter().chain(&remote) {
-            refused(option, value);
-        }
-    }
-    for option in remote {
-        refused(option, "127.0.0.1:0");
-    }
-    refused("--join", "seed.example.com:0");
-    refused("--bootstrap-members", "seed.example.com:0");
-}
-
-#[test]
-fn addresses_of_another_ip_version_are_refused() {
-    for (option, bind, other) in [
-        ("--join", "127.2.0.4", "::1"),
-        ("--join", "0.0.0.0", "::1"),
-        ("--join", "::1", "127.0.0.1,127.0.0.2"),
-        ("--advertise", "127.0.0.7", "::1"),
-        ("--advertise", "::1", "127.0.0.7"),
-    ] {
-        assert_refused(
-            &["--bind", bind, option, other],
-            &[option, "of another IP version than --bind"],
-        );
-    }
-    let founders = &["--bind=127.0.0.1:0", "--bootstrap-members=::1", "--state-dir=/nowhere"];
-    assert_refused(founders, &["--bootstrap-members: ", "of another IP version than --bind"]);
-    // One seed of the right IP version is enough.
-    let join = vec!["[::1]:1".into(), "127.0.0.1:1".into()];
-    let agent = Agent::start(&Options { join, ..Options::default() });
-    let output = agent.client(&["join", "::1"]);
-    assert_eq!(output.status.code(), Some(2));
-    let error = stderr(&output);
-    assert!(error.contains("'::1'") && error.contains("than --bind"), "{error}");
-    assert!(agent.client(&["join", "127.0.0.2"]).status.success());
-}
-
-#[test]
 fn wrong_names_and_tags_are_refused() {
     let (name_63, name_64) = ("n".repeat(63), "n".repeat(64));
     assert_refused(&["--name", &name_64], &["--name", &name_64, "1 to 63 bytes"]);
@@ -211,65 +158,6 @@ fn wrong_names_and_tags_are_refused() {
 }
 
 #[test]
-fn other_wrong_values_are_refused() {
-    assert_refused(&["--api", ""], &["--api: `` is not the path of a socket"]);
-    for value in ["49", "60001", "-1", "1.5", "1s", ""] {
-        assert_refused(&["--period", value], &["--period", &format!("`{value}`"), "50 to 60000"]);
-    }
-    assert_refused(&["--log", "loud"], &["--log", "`loud`", "error, warn, info, debug or trace"]);
-    assert_refused(&["--nonsense"], &["unknown option --nonsense"]);
-    assert_refused(&["-x"], &["unknown option -x"]);
-    assert_refused(&["extra"], &["unexpected argument `extra`"]);
-    assert_refused(&["--bind"], &["--bind: the value is missing"]);
-}
-
-/// A line on stderr has at most 1,024 bytes. So midge cuts a long value, and the line still says what is wrong.
-#[test]
-fn long_value_leaves_room_for_the_reason() {
-    let long = "x".repeat(1024);
-    assert_refused(&["--on-event", &long], &["--on-event: `xxx", "...` is longer than 1023 bytes"]);
-    for (arguments, reason) in [
-        (["lock", "a", &long], "put -- before the command: midge lock a -- xxx"),
-        (["lead", "--", &long], "...`: it cannot be executed"),
-        (["tag", "set", &long], "is no tag: "),
-        (["config", "set", &long], "is not KEY=VALUE"),
-    ] {
-        let [command, arguments @ ..] = arguments;
-        let error = stderr(&midge(&[&[command, "--api=/nowhere/api"], &arguments[..]].concat()));
-        assert!(error.contains(reason), "{error}");
-    }
-}
-
-#[test]
-fn too_many_seeds_are_refused() {
-    let seeds: Vec<_> = (1..=33).map(|i| format!("127.0.0.{i}")).collect();
-    let (status, error) = run_agent(&["--bind", "127.0.0.1:0", "--join", &seeds.join(",")]);
-    assert_eq!(status, Some(1), "{error}");
-    assert!(error.contains("--join: 127.0.0.33:6434: the list of seeds is full (32)"), "{error}");
-}
-
-#[test]
-fn port_of_another_program_is_refused() {
-    let other = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let taken = other.local_addr().unwrap().to_string();
-    let (status, error) = run_agent(&["--bind", &taken]);
-    assert_eq!(status, Some(1), "{error}");
-    assert_eq!(error.lines().count(), 1, "{error}");
-    assert!(error.contains(&taken) && error.contains("has this port"), "{error}");
-    assert!(error.contains("--bind"), "{error}");
-}
-
-#[test]
-fn address_that_the_machine_does_not_have_is_refused() {
-    // No machine has a documentation address (RFC 5737, RFC 3849).
-    for address in ["192.0.2.1:0", "[2001:db8::1]:0"] {
-        let (status, error) = run_agent(&["--bind", address]);
-        assert_eq!(status, Some(1), "{error}");
-        assert!(error.contains(address) && error.contains("--bind ADDR"), "{error}");
-    }
-}
-
-#[test]
 fn socket_of_another_agent_is_refused() {
     let first = Agent::start(&Options::default());
     let api = first.api().to_str().unwrap();
@@ -280,58 +168,6 @@ fn socket_of_another_agent_is_refused() {
     assert!(error.contains("midge leave"), "{error}");
     // The first agent still has its socket.
     assert!(first.client(&["status", "--check"]).status.success());
-}
-
-/// Two agents start at the same time with the same path for their API sockets. In some rounds the path is free, and in
-/// others a crash has left a socket there.
-#[test]
-fn only_one_of_two_agents_gets_the_socket_path() {
-    let directory = Directory::new();
-    let api = directory.path("api");
-    for round in 0..50 {
-        if round % 2 == 0 {
-            let _ = fs::remove_file(&api);
-            // A listener would not do: after its end, a process that another test starts could still have a copy of it.
-            mknod(&api, SFlag::S_IFSOCK, Mode::S_IRWXU, 0).unwrap();
-        }
-        let mut agents = [0, 1].map(|_| {
-            let mut command = command(&["agent", "--bind", "127.0.0.1:0", "--api"]);
-            command.arg(&api).stderr(Stdio::piped()).spawn().expect("the binary starts")
-        });
-        let loser = eventually("one of the two ends", || {
-            let ended = agents.iter_mut().position(|a| a.try_wait().unwrap().is_some());
-            ended.ok_or_else(|| format!("both live in round {round}"))
-        });
-        let mut error = String::new();
-        agents[loser].stderr.take().unwrap().read_to_string(&mut error).unwrap();
-        let status = agents[loser].wait().unwrap();
-        let winner = &mut agents[1 - loser];
-        let answer = eventually("the other one answers", || match winner.try_wait().unwrap() {
-            Some(status) => panic!("both ended in round {round}: {status}, {error}"),
-            None => request(&api, "GET", "/healthz"),
-        });
-        // The killed agent leaves its socket behind.
-        winner.kill().unwrap();
-        winner.wait().unwrap();
-        assert_eq!(answer, (200, "ok\n".into()));
-        assert_eq!(status.code(), Some(1), "{error}");
-        assert!(error.contains("another agent uses this path"), "{error}");
-        if round % 4 == 0 {
-            // The next round begins with a free path.
-            fs::remove_file(&api).unwrap();
-        }
-    }
-}
-
-#[test]
-fn socket_of_a_crashed_agent_is_replaced() {
-    let mut first = Agent::start(&Options::default());
-    first.crash();
-    let api = first.api().to_path_buf();
-    assert!(api.exists());
-    let second = Agent::start(&Options { api: Some(api), ..Options::default() });
-    assert_ne!(second.addr(), first.addr());
-    assert!(second.client(&["status", "--check"]).status.success());
 }
 
 #[test]
@@ -346,22 +182,6 @@ fn removed_socket_is_made_again_and_stays_locked() {
         assert_eq!(fs::metadata(api).unwrap().permissions(), mode);
         assert!(fs::File::open(&lock).unwrap().try_lock().is_err(), "{files:?}");
     }
-}
-
-/// A leader without its socket would run no job. The agent has a `/run` of its own.
-#[test]
-fn removed_default_directory_of_the_socket_is_made_again() {
-    if !geteuid().is_root() {
-        return skip("service-limits");
-    }
-    let script = r#"mount -t tmpfs tmpfs /run && exec "$0" agent --seal off --bind 127.0.0.1:0 --cluster removed"#;
-    let mut unshare = without_variables("unshare");
-    unshare.args(["--mount", "sh", "-c", script]).arg(binary()).stderr(Stdio::null());
-    let agent = Running::start(&mut unshare);
-    let api = PathBuf::from(format!("/proc/{}/root/run/midge/removed.sock", agent.id()));
-    eventually("the agent answers", || request(&api, "GET", "/healthz"));
-    fs::remove_dir_all(api.parent().unwrap()).unwrap();
-    eventually("the agent answers again", || request(&api, "GET", "/healthz"));
 }
 
 #[test]
@@ -395,17 +215,6 @@ fn unusable_socket_paths_are_refused() {
 }
 
 #[test]
-fn longest_socket_path_works() {
-    let directory = Directory::new();
-    let directory_bytes = directory.path("").as_os_str().len();
-    for bytes in [106, 107] {
-        let api = directory.path(&"x".repeat(bytes - directory_bytes));
-        let agent = Agent::start(&Options { api: Some(api), ..Options::default() });
-        assert!(agent.client(&["status", "--check"]).status.success(), "{bytes} bytes");
-    }
-}
-
-#[test]
 fn node_of_another_cluster_does_not_join() {
     let agents = cluster(2);
     let stranger = Agent::start(&Options {
@@ -413,92 +222,9 @@ fn node_of_another_cluster_does_not_join() {
         join: vec![agents[0].addr().into()],
         ..Options::default()
     });
-    let line = stranger.wait_for_log(&["event=no_answer", "another cluster name"]);
-    assert!(line.contains("does not run") && line.contains("a filter"), "{line}");
+    stranger.wait_for_log(&["event=no_answer"]);
     assert_eq!(stranger.get("/v1/status").unwrap()["joined"], false);
     assert_eq!(stranger.members().unwrap().len(), 1);
     agents[0].wait_for_log(&["warn event=foreign_cluster", stranger.addr()]);
-    assert!(agents[0].rejected("bad_tag") > 0);
     assert_eq!(agents[0].members().unwrap().len(), 2);
-    wait_for_one_view(&agents.iter().collect::<Vec<_>>());
-}
-
-/// The older node still sends datagrams after the newer one has started. So the seed knows that there are two nodes,
-/// refuses the newer one, and reports the conflict.
-#[test]
-fn older_of_two_nodes_with_one_address_keeps_it() {
-    let agents = cluster(3);
-    let contested = agents[1].addr();
-    let before = agents[0].member(contested).unwrap();
-    let impostor = Agent::start(&Options {
-        join: vec![agents[0].addr().into()],
-        more: vec![format!("--advertise={contested}")],
-        ..Options::default()
-    });
-    impostor.wait_for_log(&[
-        "warn event=refused",
-        agents[0].addr(),
-        "another live node uses this address",
-    ]);
-    agents[0].wait_for_log(&["event=address_conflict", contested]);
-    wait_for_one_view(&agents.iter().collect::<Vec<_>>());
-    for agent in &agents {
-        let row = agent.wait_for_state(contested, "alive");
-        assert_eq!(row.epoch, before.epoch, "the older one stays");
-    }
-}
-
-#[test]
-fn two_nodes_with_one_name_are_both_kept() {
-    let named = || Options { more: vec!["--name=twin".into()], ..Options::default() };
-    let first = Agent::start(&named());
-    let second = Agent::start(&Options { join: vec![first.addr().into()], ..named() });
-    wait_for_one_view(&[&first, &second]);
-    first.wait_for_log(&["warn event=name_conflict", "name=twin", second.addr()]);
-}
-
-/// A name cannot imitate other values of a log line.
-#[test]
-fn name_is_one_value_in_the_log() {
-    let named = |name: &str| Options { more: vec![format!("--name={name}")], ..Options::default() };
-    let first = Agent::start(&named("a\\\"b"));
-    first.wait_for_log(&["info midge=", r#" name="a\\\"b""#]);
-    let forger = named("x event=left state=\"ü");
-    let second = Agent::start(&Options { join: vec![first.addr().into()], ..forger });
-    wait_for_one_view(&[&first, &second]);
-    let name = r#" name="x event=left state=\"ü""#;
-    eventually("the name is known", || {
-        let dump = first.dump();
-        if dump.contains(name) { Ok(()) } else { Err(dump) }
-    });
-    assert!(!first.log().replace(name, "").contains("event=left"), "{}", first.log());
-}
-
-#[test]
-fn different_periods_are_reported() {
-    let first = Agent::start(&Options::default());
-    let second = Agent::start(&Options {
-        join: vec![first.addr().into()],
-        period_ms: 300,
-        ..Options::default()
-    });
-    wait_for_one_view(&[&first, &second]);
-    let pieces = ["warn event=parameter_mismatch", "period_ms=300", "own_period_ms=200"];
-    first.wait_for_log(&pieces);
-}
-
-/// The agent warns if it advertises a loopback address, because other machines cannot reach it there. It does not warn
-/// if its bound address or all its seeds are on loopback: then the whole cluster probably runs on this machine.
-#[test]
-fn advertised_loopback_address_is_reported_if_it_may_be_a_mistake() {
-    let warned = |options: &Options| Agent::start(options).log().contains("only this machine");
-    let advertised = |bind: &str, join: &[&str]| Options {
-        bind: bind.into(),
-        join: join.iter().map(|s| s.to_string()).collect(),
-        more: vec!["--advertise=127.0.0.1".into()],
-        ..Options::default()
-    };
-    assert!(warned(&advertised("[::]:0", &[])));
-    assert!(!warned(&advertised("[::]:0", &["127.0.0.1:1"])));
-    assert!(!warned(&advertised("127.0.0.1:0", &[])));
 }

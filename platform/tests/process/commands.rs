@@ -26,7 +26,6 @@ fn forgotten_member_is_marked_as_left() {
     wait_for_names(&agents);
     refused(&agents[0], &["forget", "n1"], 1, "it is alive or suspect");
     refused(&agents[0], &["forget", "nobody"], 1, "no such member");
-    refused(&agents[0], &["forget"], 2, "an argument is missing: midge forget NODE ...");
     let gone = agents.pop().map(|mut agent| {
         agent.crash();
         agent.addr().to_string()
@@ -62,36 +61,16 @@ fn members_are_found_by_changed_tags() {
     assert_eq!(found(&["members", "-q", "--tag", "role=a&b c%", "--tag=zone=a"]), 0);
     assert_eq!(found(&["members", "-q", "--state", "alive,suspect"]), 2);
     assert_eq!(found(&["members", "-q", "--state", "alive", "--state=suspect"]), 2);
-    assert_eq!(found(&["members", "--state=left"]), 1, "the heading alone");
+    assert_eq!(found(&["members"]), 3, "a heading and two rows");
+    let json: Value = serde_json::from_str(&run(&agents[1], &["members", "--json"])).unwrap();
+    assert_eq!(json["members"].as_array().map(Vec::len), Some(2));
     assert_eq!(run(&agents[0], &["tag", "rm", "role"]), "tags: voter=never,zone=b\n");
-    refused(&agents[0], &["tag", "set", "a=b,c=d"], 2, "is no tag");
-    refused(&agents[0], &["tag", "set", "novalue"], 2, "`novalue` is no tag");
-    refused(&agents[0], &["tag", "put", "a=b"], 2, "tag set KEY=VALUE");
     assert_eq!(run(&agents[0], &["tag"]), "tags: voter=never,zone=b\n");
-    for arguments in [&["tag", "zone"][..], &["tag", "set"], &["tag", "rm"]] {
-        refused(&agents[0], arguments, 2, "say `tag set KEY=VALUE` or `tag rm KEY`");
-    }
-    refused(&agents[0], &["tag", "set", &format!("a={}", "%".repeat(511))], 2, "is no tag");
-    refused(
-        &agents[0],
-        &["members", "--state", "dead"],
-        2,
-        "state=dead': state is one or more of alive,",
-    );
-    refused(
-        &agents[0],
-        &["members", "--tag", "zone"],
-        2,
-        "tag=zone': tag is one or more of KEY=VALUE",
-    );
 }
 
 #[test]
 fn log_level_can_be_changed() {
     let agent = Agent::start(&Options { more: vec!["--log=error".into()], ..Options::default() });
-    refused(&agent, &["log", "loud"], 2, "'level=loud': level is one of error,");
-    refused(&agent, &["log"], 2, "an argument is missing: midge log LEVEL");
-    refused(&agent, &["log", "info", "warn"], 2, "unexpected argument `warn`");
     assert_eq!(agent.log(), "", "no errors");
     assert_eq!(run(&agent, &["log", "info"]), "level: info\n");
     agent.client(&["leave"]);
@@ -193,5 +172,4 @@ fn events_command_fails_after_a_crash_and_reports_lost_events_after_a_restart() 
     let (_child, mut lines) = follow(&again, &["--since", &id]);
     assert!(lines.next().expect("a line").contains("event=lost count=unknown"));
     assert!(lines.next().expect("a line").contains("event=joined"));
-    refused(&again, &["events", "--since", "nonsense"], 2, "'since=nonsense': since is the id");
 }

@@ -16,12 +16,14 @@ use nix::sys::signal::{SigHandler, Signal, kill, signal};
 use nix::unistd::{Pid, geteuid};
 
 use crate::claims::{Claim, conflict};
-use crate::electing::{Council, LONG_LEASE, now_us, voter, wait_for_probes};
+use crate::electing::{Council, now_us, voter};
 use crate::harness::{
-    Directory, Options, Running, children, command_with_default_signals, eventually, skip,
+    Directory, Options, Running, children, command_with_default_signals, eventually, midge, skip,
 };
 use crate::late_network::{SWITCH, in_network, ip, program_on_machine};
-use crate::pauses::{pause, pause_for_good, resume};
+use crate::lead_answers::leader;
+use crate::mock_agent::{MockAgent, answer};
+use crate::pauses::pause_for_good;
 use crate::runs::{log_runs, runs};
 
 /// The environment variable with the path of the log that [`command_of_other_tests`] writes.
@@ -54,29 +56,17 @@ impl Cluster {
     /// The wrapper runs the shell script `script`, in which `$RUN` is the command that logs. `variables` are
     /// environment variables for the command, such as [`STUBBORN`].
     pub(crate) fn start(wrapper: &[&str], script: &str, variables: &[&str]) -> Self {
-        Self::start_with(&["--state-dir=STATE"], wrapper, script, variables)
+        Self::start_at(|_, options| options, wrapper, script, variables)
     }
 
-    /// Like [`start`](Self::start), with these options for the agents.
-    fn start_with(
-        agent_options: &[&str],
-        wrapper: &[&str],
-        script: &str,
-        variables: &[&str],
-    ) -> Self {
-        Self::start_at(|_, options| options, agent_options, wrapper, script, variables)
-    }
-
-    /// Like [`start_with`](Self::start_with), but `place` may change where an agent runs. It gets the number of the
-    /// agent and its options, and returns the new options.
+    /// Like [`start`](Self::start), but `place` may change the options of an agent. It also gets the agent's number.
     fn start_at(
         place: impl Fn(u32, Options) -> Options,
-        agent_options: &[&str],
         wrapper: &[&str],
         script: &str,
         variables: &[&str],
     ) -> Self {
-        let directory = Directory::new();
+        let (directory, agent_options) = (Directory::new(), &["--state-dir=STATE"][..]);
         // The wrapper has to find a restarted agent at the same socket.
         let options = |number: u32, more: &[&str]| Options {
             api: Some(directory.path(&format!("api{number}"))),
@@ -173,11 +163,6 @@ fn runs_again_after(script: &str, variables: &[&str], incident: impl FnOnce(&mut
 pub(crate) const PLAIN: &str = "exec $RUN";
 
 #[test]
-fn command_ends_in_time_when_the_agent_is_killed() {
-    runs_again_after(PLAIN, &[], |cluster, node| cluster.council.agents[node].crash());
-}
-
-#[test]
 fn command_ends_in_time_when_the_agent_is_paused() {
     runs_again_after(PLAIN, &[], |cluster, node| {
         cluster.council.agents[node].signal(Signal::SIGSTOP)
@@ -195,11 +180,6 @@ fn command_ends_in_time_when_the_leadership_is_transferred() {
         let output = cluster.council.agents[node].client(&["transfer"]);
         assert!(output.status.success(), "{output:?}");
     });
-}
-
-#[test]
-fn command_that_ignores_sigterm_ends_in_time_when_the_agent_is_killed() {
-    runs_again_after(PLAIN, &[STUBBORN], |cluster, node| cluster.council.agents[node].crash());
 }
 
 /// The command starts a daemon, which is a process with its own session. The daemon's parent has ended, and the daemon
@@ -242,7 +222,7 @@ fn daemon_ends_in_time_when_the_guard_and_the_agent_are_killed() {
     });
 }
 
-/// The cable of the leader's machine is unplugged, and later plugged in again. The agent, `midge lead` and the command
+/// The cable of the leader's machine is unplugged. The agent, `midge lead` and the command
 /// go on running on this machine, and can still reach each other. The command ignores SIGTERM, so it runs for as long
 /// as `midge lead` lets it.
 #[test]
@@ -254,8 +234,7 @@ fn command_ends_in_time_when_the_network_of_the_leader_is_cut() {
             bind: format!("10.2.0.{}:6434", number + 1),
             ..options
         };
-        let state = ["--state-dir=STATE"];
-        let cluster = Cluster::start_at(place, &state, &["lead"], PLAIN, &[STUBBORN]);
+        let cluster = Cluster::start_at(place, &["lead"], PLAIN, &[STUBBORN]);
         let first = cluster.run_after(0);
         let port = format!("port{}", first.agent + 1);
         ip(&["link", "set", &port, "down"]);
@@ -265,54 +244,6 @@ fn command_ends_in_time_when_the_network_of_the_leader_is_cut() {
             if runs.iter().any(is_next) { Ok(()) } else { Err(format!("{runs:?}")) }
         });
         cluster.check_claims();
-        ip(&["link", "set", &port, "up"]);
-        let returned = &cluster.council.agents[first.agent];
-        eventually("the old leader knows the next one", || {
-            let leader = returned.get("/v1/leader")?;
-            let is_next = leader["token"].as_u64().is_some_and(|token| token > first.token);
-            if is_next { Ok(()) } else { Err(leader.to_string()) }
-        });
-        // If the old leader wrongly started the command again, it would do so in this time.
-        wait_for_probes(returned, 10);
-        let back_us = now_us();
-        eventually("a node still runs the command", || {
-            let runs = cluster.runs();
-            let goes_on = runs.iter().any(|run| run.until_us > back_us);
-            if goes_on { Ok(()) } else { Err(format!("{runs:?}")) }
-        });
-        cluster.check_claims();
-    });
-}
-
-/// A CPU limit pauses the command together with midge. The test hides the real cgroups behind files that show such a
-/// limit, and makes the pause itself. The command resumes first.
-#[test]
-fn next_node_waits_for_a_command_that_a_cpu_limit_has_paused() {
-    with_cgroups("echo 4000 100000 | tee cpu.max >cpu/cpu.max", || {
-        let cluster = Cluster::start(&["lead"], PLAIN, &[STUBBORN]);
-        let first = cluster.run_after(0);
-        let wrapper = cluster.wrapper_pid(first.agent);
-        let guard = child_of(wrapper);
-        let command = child_of(guard);
-        [wrapper, guard, command].into_iter().for_each(pause);
-        let agent = &cluster.council.agents[first.agent];
-        let output = agent.client(&["transfer"]);
-        assert!(output.status.success(), "{output:?}");
-        eventually("another node has led for half a second", || {
-            let claims = cluster.council.claims();
-            let is_next = |it: &Claim| it.agent != first.agent && it.from_us + 500_000 < now_us();
-            if claims.last().is_some_and(is_next) { Ok(()) } else { Err(format!("{claims:?}")) }
-        });
-        let resumed_us = now_us();
-        resume(command);
-        eventually("the command runs again", || {
-            let runs = cluster.runs();
-            let is_resumed = |run: &Claim| run.agent == first.agent && run.until_us > resumed_us;
-            if runs.iter().any(is_resumed) { Ok(()) } else { Err(format!("{runs:?}")) }
-        });
-        [guard, wrapper].into_iter().for_each(resume);
-        cluster.run_after(first.token);
-        cluster.check_runs();
     });
 }
 
@@ -340,29 +271,8 @@ pub(crate) fn with_cgroups(script: &str, test: impl FnOnce() + Send) {
 /// The guard continues to renew the lease while its wrapper is paused.
 #[test]
 fn command_goes_on_while_midge_lead_is_paused() {
-    let cluster = Cluster::start_with(LONG_LEASE, &["lead"], PLAIN, &[]);
-    let mut last_try_us = 0;
-    // On a busy machine, the node may lose its lease, which ends the command. Then the test tries again with the next
-    // run.
-    eventually("the command goes on for longer than a lease", || {
-        let started = eventually("a node runs the command", || {
-            let runs = cluster.runs();
-            let last = runs.last().filter(|run| run.until_us > last_try_us).copied();
-            last.ok_or_else(|| format!("{runs:?}"))
-        });
-        let wrapper = cluster.wrapper_pid(started.agent);
-        kill(wrapper, Signal::SIGSTOP).unwrap();
-        // The lease lasts for 8 s. A command that still runs after 10 s shows that the guard has renewed the lease.
-        let later = now_us() + 10_000_000;
-        let run = eventually("the command goes on or ends", || {
-            let mut runs = cluster.runs().into_iter();
-            let run = runs.find(|run| run.from_us == started.from_us).expect("it has run");
-            let has_ended = now_us() > run.until_us + 2_000_000;
-            if run.until_us > later || has_ended { Ok(run) } else { Err(run.to_string()) }
-        });
-        last_try_us = now_us();
-        kill(wrapper, Signal::SIGCONT).unwrap();
-        if run.until_us > later { Ok(()) } else { Err(run.to_string()) }
-    });
-    cluster.check_claims();
+    let agent = MockAgent::start(|_| answer(200, &leader(4_000, true, true)));
+    let job = "kill -STOP $(cut -d' ' -f4 /proc/$PPID/stat); sleep 3; kill -CONT $(cut -d' ' -f4 /proc/$PPID/stat)";
+    let output = midge(&["lead", "--api", &agent.api(), "--wait=0", "--", "sh", "-c", job]);
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
 }

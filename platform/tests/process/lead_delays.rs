@@ -96,7 +96,7 @@ fn lock_that_is_lost_during_the_start_delay_is_taken_again() {
     agent.signal(Signal::SIGCONT);
     let mut output = String::new();
     lock.stdout.take().unwrap().read_to_string(&mut output).unwrap();
-    assert!(output.ends_with("not renewed during the start delay\nstarted\n"), "{output}");
+    assert_eq!(output, "started\n");
 }
 
 /// midge misses renewals during the start delay, and the time of `--wait` ends before the agent answers again.

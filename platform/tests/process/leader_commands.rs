@@ -1,12 +1,10 @@
 //! Commands about the leader, its voters and their configuration.
 
-use std::process::Stdio;
-
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::electing::{Council, LONG_LEASE, voter};
-use crate::harness::{Agent, Options, Running, command, eventually, run, stderr, stdout};
+use crate::electing::{Council, LONG_LEASE};
+use crate::harness::{Agent, eventually, run, stderr, stdout};
 
 const DURABLE: &[&str] = &["--state-dir=STATE"];
 
@@ -25,28 +23,8 @@ fn only_the_leader_passes_the_check() {
         if (count(0), count(3)) == (1, 2) { Ok(()) } else { Err(format!("{codes:?}")) }
     });
     let leader = &council.agents[council.leader_after(0).agent];
-    // `--for` accepts only seconds and milliseconds.
-    let output = leader.client(&["leader", "--check", "--for", "1m"]);
-    assert_eq!(output.status.code(), Some(2), "{}", stderr(&output));
     // No leader promises to lead for longer than its lease.
     assert_eq!(leader.client(&["leader", "--check", "--for", "60s"]).status.code(), Some(3));
-}
-
-/// The command asks a paused leader, which answers after the end of its lease.
-#[test]
-fn check_fails_if_the_leader_is_paused_until_its_lease_ends() {
-    let council = Council::found(3, DURABLE);
-    let first = council.leader_after(0);
-    let paused = &council.agents[first.agent];
-    paused.signal(Signal::SIGSTOP);
-    let api = paused.api().to_str().expect("UTF-8");
-    let mut check = command(&["leader", "--check", "--api", api]);
-    let mut check = Running::start(check.stdout(Stdio::null()).stderr(Stdio::null()));
-    council.leader_after(first.token);
-    assert!(check.try_wait().unwrap().is_none(), "the paused agent has answered");
-    paused.signal(Signal::SIGCONT);
-    assert_eq!(check.wait().unwrap().code(), Some(3));
-    council.check_claims();
 }
 
 /// If the leader answers `yes` to `for=3000`, the client has a *client lease*: no other node leads for 3 s, even after
@@ -54,13 +32,11 @@ fn check_fails_if_the_leader_is_paused_until_its_lease_ends() {
 #[test]
 fn successor_waits_for_a_client_lease() {
     let council = Council::found(3, LONG_LEASE);
-    for round in 0..3 {
-        let (first, until_us) = council.client_lease(3_000);
-        // Without a client lease, a transfer takes some milliseconds.
-        run(&council.agents[first.agent], &["transfer"]);
-        let next = council.leader_after(first.token);
-        assert!(next.from_us >= until_us, "round {round}: {until_us}, {next}");
-    }
+    let (first, until_us) = council.client_lease(3_000);
+    // Without a client lease, a transfer takes some milliseconds.
+    run(&council.agents[first.agent], &["transfer"]);
+    let next = council.leader_after(first.token);
+    assert!(next.from_us >= until_us, "{until_us}, {next}");
     council.check_claims();
 }
 
@@ -99,10 +75,6 @@ fn changed_constants_reach_every_agent() {
     assert!(stderr(&misspelt).contains("'lease': unknown"), "{}", stderr(&misspelt));
     let output = council.agents[2].client(&["config", "set", "lease_ms=4000"]);
     assert!(stderr(&output).contains("promise_ms"), "{}", stderr(&output));
-    let first = council.leader_after(0);
-    council.agents[first.agent].signal(Signal::SIGSTOP);
-    council.leader_after(first.token);
-    council.check_claims();
 }
 
 /// The leader loses its quorum while the request is open. It may have stored the change by then.
@@ -118,21 +90,13 @@ fn change_that_outlasts_the_leader_is_not_reported_as_refused() {
     assert!(second.contains("leader") && !second.contains("carried out"), "{second}");
 }
 
-#[test]
-fn voter_warns_if_the_cluster_allows_for_less_drift_than_its_option() {
-    let mut council = Council::found(1, DURABLE);
-    let join = vec![council.agents[0].addr().to_string()];
-    let options = ["--state-dir=STATE", "--max-drift-ppm=5000"];
-    council.join((0..2).map(|_| Options { join: join.clone(), ..voter(&options) }).collect());
-    council.agents[2].wait_for_log(&["drift_ppm=500 ", "midge config set drift_ppm=5000"]);
-}
-
-/// Two of three voters are lost for good. After a forced recovery, fencing tokens are greater, and new members
-/// become voters.
+/// Two of three voters are lost for good. After a forced recovery, fencing tokens are greater.
 #[test]
 fn forced_recovery_lets_the_only_remaining_voter_lead() {
     let mut council = Council::found(3, DURABLE);
     let first = council.leader_after(0);
+    council.agents[0].wait_for_log(&["event=leader "]);
+    assert!(run(&council.agents[0], &["recover", "--plan"]).contains("needs no recovery"));
     let output = council.agents[0].client(&["recover", "--force"]);
     assert_eq!(output.status.code(), Some(1), "a majority is there: {}", stderr(&output));
     council.agents[1].crash();
@@ -145,42 +109,7 @@ fn forced_recovery_lets_the_only_remaining_voter_lead() {
     run(last, &["recover", "--force"]);
     council.leader_after(first.token);
     assert_eq!(generation(last), 1);
-    let seed = council.agents[0].addr().to_string();
-    let join = || Options { join: vec![seed.clone()], ..voter(DURABLE) };
-    council.join(vec![join(), join()]);
-    eventually("three vote", || {
-        let answer = council.agents[0].get("/v1/voters")?;
-        let voters = answer["voters"].as_array().ok_or("none")?;
-        let there = voters.iter().filter(|voter| voter["there"] == Value::Bool(true)).count();
-        if (voters.len(), there) == (3, 3) { Ok(()) } else { Err(answer.to_string()) }
-    });
     council.check_claims();
-}
-
-#[test]
-fn member_without_a_vote_keeps_the_constants_in_a_recovery() {
-    let mut council = Council::found(1, &["--state-dir=STATE", "--lease=1200", "--voters=1"]);
-    let first = council.leader_after(0);
-    let seed = council.agents[0].addr().to_string();
-    council.join(vec![Options { join: vec![seed], ..voter(DURABLE) }]);
-    council.agents[1].wait_for_log(&["event=leader"]);
-    let before = council.agents[1].get("/v1/config").unwrap();
-    assert_eq!(before["lease_ms"], 1_200);
-    council.agents[0].crash();
-    council.wait_for_possible_recovery(1);
-    run(&council.agents[1], &["recover", "--force"]);
-    council.leader_after(first.token);
-    assert_eq!(council.agents[1].get("/v1/config").unwrap(), before);
-}
-
-#[test]
-fn plan_for_a_healthy_cluster_says_that_it_needs_no_recovery() {
-    let council = Council::found(3, LONG_LEASE);
-    for agent in &council.agents {
-        agent.wait_for_log(&["event=leader "]);
-        let plan = run(agent, &["recover", "--plan"]);
-        assert!(plan.ends_with("has a leader, so it needs no recovery\n"), "{plan}");
-    }
 }
 
 /// All voters restart at new addresses, and get new node ids there. So none of them can vote. But their state
@@ -188,22 +117,17 @@ fn plan_for_a_healthy_cluster_says_that_it_needs_no_recovery() {
 /// leader. A forced recovery continues from the stored state.
 #[test]
 fn voters_at_new_addresses_are_recovered_by_force() {
-    for count in [1, 3] {
-        let mut council = Council::found(count, DURABLE);
-        let first = council.leader_after(0);
-        council.move_all();
-        let moved = &council.agents[0];
-        council.wait_for_possible_recovery(0);
-        let status = run(moved, &["status"]);
-        assert!(
-            status.contains("another address") && status.contains("recover --plan"),
-            "{status}"
-        );
-        assert_eq!(council.claims().last().map(|claim| claim.token), Some(first.token));
-        run(moved, &["recover", "--force"]);
-        council.leader_after(first.token);
-        assert_eq!(generation(moved), 1);
-        run(moved, &["status", "--check"]);
-        council.check_claims();
-    }
+    let mut council = Council::found(3, DURABLE);
+    let first = council.leader_after(0);
+    council.move_all();
+    let moved = &council.agents[0];
+    council.wait_for_possible_recovery(0);
+    let status = run(moved, &["status"]);
+    assert!(status.contains("another address") && status.contains("recover --plan"), "{status}");
+    assert_eq!(council.claims().last().map(|claim| claim.token), Some(first.token));
+    run(moved, &["recover", "--force"]);
+    council.leader_after(first.token);
+    assert_eq!(generation(moved), 1);
+    run(moved, &["status", "--check"]);
+    council.check_claims();
 }

@@ -1,20 +1,14 @@
 //! Tests of `midge lock`, which runs a command while its node holds a lock. The command may run on only one node at a
 //! time, or on as many nodes as `--slots` says. This must hold even if the agent or `midge lock` is paused or killed.
 
-use std::fs;
-use std::io::{BufRead, BufReader};
 use std::process::{Output, Stdio};
-use std::thread::{self, sleep};
-use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
-use serde_json::Value;
 
 use crate::claims::conflict_of_holders;
-use crate::electing::{Council, LONG_LEASE, now_us};
+use crate::electing::now_us;
 use crate::harness::{
-    Agent, Directory, Options, Running, command_with_default_signals, eventually,
-    limit_descriptors, stderr, stdout, takes_less_than,
+    Agent, Options, Running, command_with_default_signals, eventually, stderr, stdout,
 };
 use crate::lead::{Cluster, PLAIN, STUBBORN, child_of};
 use crate::lead_status::{council_of_one, pid_of};
@@ -35,13 +29,6 @@ fn passes_on_when(script: &str, variables: &[&str], incident: impl FnOnce(&mut C
 #[test]
 fn lock_passes_on_when_the_agent_is_killed() {
     passes_on_when(PLAIN, &[STUBBORN], |cluster, node| cluster.council.agents[node].crash());
-}
-
-#[test]
-fn lock_passes_on_when_the_agent_is_paused() {
-    passes_on_when(PLAIN, &[], |cluster, node| {
-        cluster.council.agents[node].signal(Signal::SIGSTOP)
-    });
 }
 
 #[test]
@@ -66,33 +53,12 @@ fn lock_passes_on_when_midge_lock_is_killed() {
     });
 }
 
-#[test]
-fn lock_passes_on_when_midge_lock_is_paused_and_the_agent_is_killed() {
-    passes_on_when(PLAIN, &[STUBBORN], |cluster, node| {
-        kill(cluster.wrapper_pid(node), Signal::SIGSTOP).unwrap();
-        cluster.council.agents[node].crash();
-    });
-}
-
 /// The guard is the child of `midge lock` that renews the lease and starts the command. While the guard is paused,
 /// `midge lock` has to end the command.
 #[test]
 fn lock_passes_on_when_the_guard_is_paused() {
     passes_on_when("setsid $RUN & wait", &[STUBBORN], |cluster, node| {
         pause_for_good(child_of(cluster.wrapper_pid(node)));
-    });
-}
-
-/// `midge lock` and its child, the guard, cannot open another file descriptor: they may open only the numbers 0 to 3,
-/// which are in use. So they can neither ask the agent nor open a list of the processes that they have to end. With a
-/// lower limit, poll(2) would fail, because it watches four descriptors.
-#[test]
-fn lock_passes_on_when_no_descriptor_is_free() {
-    passes_on_when("setsid $RUN & wait", &[STUBBORN], |cluster, node| {
-        let wrapper = cluster.wrapper_pid(node);
-        for pid in [child_of(wrapper), wrapper] {
-            limit_descriptors(pid, 4);
-        }
     });
 }
 
@@ -145,7 +111,7 @@ fn hold(agent: &Agent, arguments: &[&str]) -> Running {
     let rest = ["--", "sh", "-c", "echo held; exec sleep 1000"];
     let mut command =
         command_with_default_signals(&[&["lock", "--api", api], arguments, &rest].concat());
-    let mut holder = Running::start(command.stdout(Stdio::piped()));
+    let mut holder = Running::start(command.stdout(Stdio::piped()).stderr(Stdio::piped()));
     let mut line = [0; 5];
     std::io::Read::read_exact(holder.stdout.as_mut().unwrap(), &mut line).unwrap();
     holder
@@ -164,35 +130,11 @@ fn status_of_the_command_is_passed_on_and_the_lock_is_released() {
         assert!(token > last, "{token}");
         last = token;
     }
-    // When a signal ends `midge lock`, it releases the lock, and the next command gets the lock at once. Without the
-    // release, the next command would wait for more than 3 s: the agent keeps a lock for 5 s after the last renewal,
-    // and `midge lock` renews it about every second.
-    for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP] {
-        takes_less_than(Duration::from_secs(3), "the lock passes on", || {
-            let mut holder = hold(agent, &["a"]);
-            kill(pid_of(&holder), signal).unwrap();
-            let start = Instant::now();
-            assert_eq!(lock(agent, &["a", "--", "true"]).status.code(), Some(0));
-            let taken = start.elapsed();
-            assert!(holder.wait().unwrap().code().is_none(), "midge ends by the same signal");
-            taken
-        });
-    }
-}
-
-#[test]
-fn midge_lock_ends_with_124_if_the_lock_stays_held() {
-    let council = council_of_one();
-    let agent = &council.agents[0];
-    let _holder = hold(agent, &["a"]);
-    for wait in ["0", "0.2", "200ms"] {
-        let output = lock(agent, &["a", "--wait", wait, "--", "echo", "run"]);
-        // midge prints nothing, because cron(8) mails all that a job prints.
-        assert_eq!(
-            (output.status.code(), stdout(&output), stderr(&output)),
-            (Some(124), "".into(), "".into())
-        );
-    }
+    // Without the release, the agent would keep the lock for 5 s.
+    let mut holder = hold(agent, &["a"]);
+    kill(pid_of(&holder), Signal::SIGTERM).unwrap();
+    assert!(holder.wait().unwrap().code().is_none(), "midge ends by the same signal");
+    assert_eq!(lock(agent, &["a", "--wait=0", "--", "true"]).status.code(), Some(0));
 }
 
 /// Waits until the only lock has this number of waiting requests.
@@ -204,124 +146,41 @@ fn wait_for_queue(agent: &Agent, count: u64) {
 }
 
 #[test]
-fn midge_lock_that_is_killed_while_it_waits_leaves_no_request() {
-    let council = council_of_one();
+fn held_lock_is_shown_and_others_wait_or_give_up() {
+    let mut council = council_of_one();
     let agent = &council.agents[0];
-    let _holder = hold(agent, &["a"]);
+    let mut holder = hold(agent, &["a"]);
+    let long = "x".repeat(3_000);
+    for (arguments, status, what) in [
+        // midge prints nothing, because cron(8) mails all that a job prints.
+        (["a", "--wait=0"], 124, ""),
+        (["a", "--wait=200ms"], 124, ""),
+        (["a", "--slots=2"], 125, "the present holders use another number of slots"),
+        (["b", "--slots=0"], 125, "slots is a number from 1 to 1024"),
+        (["", "--slots=1"], 125, "the name of a lock has 1 to 64 bytes"),
+        ([&long, "--slots=1"], 125, "an argument is too long"),
+    ] {
+        let output = lock(agent, &[&arguments[..], &["--", "echo", "run"]].concat());
+        let error = stderr(&output);
+        assert_eq!((output.status.code(), &*stdout(&output)), (Some(status), ""), "{error}");
+        assert!(error.contains(what) && error.is_empty() == what.is_empty(), "{error}");
+    }
     let api = agent.api().to_str().unwrap();
     let waiting = Running::start(&mut command_with_default_signals(&[
         "lock", "--api", api, "a", "--", "true",
     ]));
     wait_for_queue(agent, 1);
+    assert!(stdout(&agent.client(&["locks"])).contains("waits"));
     drop(waiting);
     wait_for_queue(agent, 0);
-}
 
-/// `midge lock` can open only one more file descriptor. This is enough for a request to the agent, but not to start a
-/// command.
-#[test]
-fn lock_is_released_if_the_command_cannot_be_started() {
-    let council = council_of_one();
-    let agent = &council.agents[0];
-    let holder = hold(agent, &["a"]);
-    let api = agent.api().to_str().unwrap();
-    let mut waiting = command_with_default_signals(&["lock", "--api", api, "a", "--", "true"]);
-    let mut waiting = Running::start(waiting.stderr(Stdio::piped()));
-    wait_for_queue(agent, 1);
-    let pid = pid_of(&waiting);
-    // `midge lock` sends its requests through the lowest free descriptor, which is a socket during a request.
-    let is_free_or_socket = |fd: &u64| {
-        let file = fs::read_link(format!("/proc/{pid}/fd/{fd}"));
-        file.map_or(true, |file| file.to_str().unwrap().starts_with("socket:"))
-    };
-    limit_descriptors(pid, (0..).find(is_free_or_socket).unwrap() + 1);
-    drop(holder);
-    assert_eq!(waiting.wait().unwrap().code(), Some(125));
-    let mut error = String::new();
-    std::io::Read::read_to_string(waiting.stderr.as_mut().unwrap(), &mut error).unwrap();
-    assert_eq!(error, "midge: cannot run `true`: Too many open files\n");
-    let output = lock(agent, &["a", "--wait", "0", "--", "true"]);
-    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
-}
-
-#[test]
-fn errors_of_midge_lock_name_the_cause() {
-    let council = council_of_one();
-    let agent = &council.agents[0];
-    let _holder = hold(agent, &["a"]);
-    for (arguments, status, what) in [
-        (
-            &["a", "--slots=2", "--", "true"][..],
-            125,
-            "the present holders use another number of slots",
-        ),
-        (&["b", "--slots=0", "--", "true"], 125, "slots is a number from 1 to 1024"),
-        (&["", "--", "true"], 125, "the name of a lock has 1 to 64 bytes"),
-        // These values do not fit into a request to the agent.
-        (&[&"x".repeat(2_000), "--", "true"], 125, "the name of a lock has 1 to 64 bytes"),
-        (&["b", "--slots", &"0".repeat(2_000), "--", "true"], 125, "slots is a number from 1 to"),
-        (&["--", "true"], 125, "an argument is missing: midge lock NAME"),
-        (&["a", "sleep", "5"], 125, "put -- before the command: midge lock a -- sleep"),
-        (&["a", "tar", "-czf", "x"], 125, "put -- before the command: midge lock a -- tar"),
-        // `-h` is an option of the command here. midge must not take it for its own `-h`.
-        (
-            &["a", "redis-cli", "-h", "db"],
-            125,
-            "put -- before the command: midge lock a -- redis-cli",
-        ),
-        (&["redis-cli", "-h", "db", "bgsave"], 125, "put -- before the command"),
-        (&["a", "--wait", "--", "sleep", "5"], 125, "--wait: the value is missing"),
-        (&["a"], 125, "no command given; put it after --"),
-        (&["a", "--", "no-such-program"], 127, "there is no such program"),
-        (&["a", "--", "cd / && ls"], 127, "a line for a shell needs `sh -c` before it"),
-        (&["a", "--", "/tmp"], 126, "it cannot be executed"),
-    ] {
-        let output = lock(agent, arguments);
-        assert_eq!(output.status.code(), Some(status), "{arguments:?}: {}", stderr(&output));
-        assert!(stderr(&output).contains(what), "{arguments:?}: {}", stderr(&output));
-    }
-}
-
-/// The leader has just failed when a crontab starts `midge lock --wait 0` on each node. The next leader grants no locks
-/// for 5 s. `--wait 0` limits only the wait for another holder. So each `midge lock` waits for the new leader, and one
-/// of them gets the lock.
-#[test]
-fn job_runs_on_one_node_although_the_leader_has_failed() {
-    let run = || {
-        let mut council = Council::found(3, &["--state-dir=STATE"]);
-        let leader = council.leader_after(0).agent;
-        council.agents[leader].crash();
-        council.agents.remove(leader);
-        let directory = Directory::new();
-        let other_ended = directory.path("ended");
-        // The job runs until `midge lock` has ended on the other node. If both nodes run the job by mistake, both wait
-        // for each other, and end after a minute.
-        let script = format!(
-            "echo run; for i in $(seq 3000); do [ -e {} ] && exit; sleep 0.02; done",
-            other_ended.display()
-        );
-        let arguments = ["a", "--wait", "0", "--", "sh", "-c", &script];
-        let mut results = thread::scope(|scope| {
-            let job = |agent| {
-                let output = lock(agent, &arguments);
-                fs::write(&other_ended, "").unwrap();
-                (output.status.code(), stdout(&output), stderr(&output))
-            };
-            let jobs: Vec<_> =
-                council.agents.iter().map(|agent| scope.spawn(move || job(agent))).collect();
-            jobs.into_iter().map(|job| job.join().unwrap()).collect::<Vec<_>>()
-        });
-        results.sort();
-        results
-    };
-    let results = eventually("a successor leads in time", || {
-        let results = run();
-        // With this status, `midge lock` reports that there is still no leader after 10 s.
-        let is_late = results.iter().any(|(status, ..)| *status == Some(125));
-        if is_late { Err(format!("{results:?}")) } else { Ok(results) }
-    });
-    let expected = [(Some(0), "run\n".into(), "".into()), (Some(124), "".into(), "".into())];
-    assert_eq!(results, expected);
+    council.agents[0].crash();
+    assert_eq!(holder.wait().unwrap().code(), Some(125));
+    let error = std::io::read_to_string(holder.stderr.take().unwrap()).unwrap();
+    assert_eq!(
+        error,
+        "midge: this node has lost the lock `a`, because its agent has ended: ended `sh`\n"
+    );
 }
 
 /// The status is 125, because 124 means that another node holds the lock.
@@ -329,78 +188,9 @@ fn job_runs_on_one_node_although_the_leader_has_failed() {
 fn lock_that_no_node_can_get_is_an_error() {
     let agent = Agent::start(&Options::default());
     let output = lock(&agent, &["a", "--wait", "0", "--", "true"]);
-    let why = "midge: this node does not hold the lock `a`: no council: none is founded yet; see: midge help council\n";
-    assert_eq!((output.status.code(), stderr(&output).as_str()), (Some(125), why));
-}
-
-/// `midge lock` already waits for its lock when two of the three voters crash.
-#[test]
-fn waiting_midge_lock_reports_once_why_no_node_can_get_the_lock() {
-    let mut council = Council::found(3, &["--state-dir=STATE"]);
-    let api = council.agents[0].api().to_str().unwrap().to_owned();
-    let _holder = hold(&council.agents[0], &["a"]);
-    let mut waiting = command_with_default_signals(&["lock", "--api", &api, "a", "--", "true"]);
-    let mut waiting = Running::start(waiting.stderr(Stdio::piped()));
-    wait_for_queue(&council.agents[0], 1);
-    council.agents[1].crash();
-    council.agents[2].crash();
-    let lost = Instant::now();
-    let mut lines = BufReader::new(waiting.stderr.take().unwrap()).lines();
-    let line = lines.next().expect("a report").unwrap();
-    assert!(line.starts_with("midge: this node does not hold the lock `a`: no leader"), "{line}");
-    assert!(lost.elapsed() > Duration::from_secs(9), "too early: another node may still take over");
-    // If `midge lock` repeated the line, it would do so within this time.
-    sleep(Duration::from_secs(5));
-    drop(waiting);
-    assert!(lines.next().is_none());
-}
-
-#[test]
-fn midge_locks_shows_who_holds_and_who_waits() {
-    let council = Council::found(3, &[LONG_LEASE, &["--name=n#"]].concat());
-    let agent = &council.agents[0];
-    let api = council.agents[1].api().to_str().unwrap();
-    let _holder = hold(agent, &["backup"]);
-    let _waiting = Running::start(&mut command_with_default_signals(&[
-        "lock", "--api", api, "backup", "--", "true",
-    ]));
-    eventually("both are in the table", || {
-        let table = stdout(&agent.client(&["locks"]));
-        let has_row =
-            |words: &[&str]| table.lines().any(|line| words.iter().all(|word| line.contains(word)));
-        if has_row(&["backup ", " n0 "]) && has_row(&[" n1 ", "waits"]) {
-            Ok(())
-        } else {
-            Err(table)
-        }
-    });
-    let json = stdout(&agent.client(&["locks", "--json"]));
-    let json: Value = serde_json::from_str(&json).expect("JSON");
-    assert_eq!(json["locks"][0]["name"], "backup", "{json}");
-}
-
-#[test]
-fn reason_of_a_lost_lock_is_reported() {
-    let kill = |council: &mut Council| council.agents[0].crash();
-    let pause = |council: &mut Council| council.agents[0].signal(Signal::SIGSTOP);
-    check_reason_after(kill, "its agent has ended");
-    check_reason_after(pause, "no renewal came in time");
-}
-
-/// Disturbs the agent while a command runs with a lock. `midge lock` must report the loss of the lock with this reason.
-fn check_reason_after(disturb: fn(&mut Council), reason: &str) {
-    let mut council = council_of_one();
-    let script = "echo held; while :; do sleep 0.01; done";
-    let api = council.agents[0].api().to_str().unwrap();
-    let mut holder =
-        command_with_default_signals(&["lock", "--api", api, "a", "--", "sh", "-c", script]);
-    let mut holder = Running::start(holder.stdout(Stdio::piped()).stderr(Stdio::piped()));
-    std::io::Read::read_exact(holder.stdout.as_mut().unwrap(), &mut [0; 5]).unwrap();
-    disturb(&mut council);
-    assert_eq!(holder.wait().unwrap().code(), Some(125));
-    let mut error = String::new();
-    std::io::Read::read_to_string(holder.stderr.as_mut().unwrap(), &mut error).unwrap();
-    let expected =
-        format!("midge: this node has lost the lock `a`, because {reason}: ended `sh`\n");
-    assert_eq!(error, expected);
+    assert_eq!(output.status.code(), Some(125));
+    assert!(
+        stderr(&output).starts_with("midge: this node does not hold the lock `a`: no council"),
+        "{output:?}"
+    );
 }

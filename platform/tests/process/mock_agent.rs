@@ -1,25 +1,23 @@
 //! Tests of commands with a mock agent. Each test chooses the agent's answers, for example that it is busy.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::process::{Output, Stdio};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use nix::pty::openpty;
 
-use crate::harness::{
-    DEADLINE, Directory, Running, command, command_of_other_user, command_with_default_signals,
-    midge, skip, stderr, stdout,
-};
+use crate::harness::{DEADLINE, Directory, Running, command, midge, stderr, stdout};
+use crate::lead_answers::leader;
 
 /// The longest answer to a message, in bytes.
 const MESSAGE_BYTES: usize = 16_384;
 
-const BUSY: &str = "{\"error\":\"all connections are in use; try again\",\"code\":\"busy\"}\n";
+pub(crate) const BUSY: &str =
+    "{\"error\":\"all connections are in use; try again\",\"code\":\"busy\"}\n";
 
 /// A request as the agent gets it.
 #[derive(Debug)]
@@ -121,42 +119,59 @@ fn read_request(stream: &UnixStream) -> Option<Request> {
     Some(Request { start, wants_json, body })
 }
 
-/// `--confirm` asks for an answer that a quorum has confirmed. Without a quorum, the leader answers `unknown`, even if
-/// its lease has not ended.
+/// Without a quorum, the leader answers `unknown` to `--confirm`, even if its lease has not ended.
 #[test]
 fn leader_that_no_quorum_confirms_does_not_pass_the_check() {
-    for (valid, status) in [("yes", 0), ("unknown", 3)] {
-        let agent = MockAgent::start(move |_| {
-            // The tag `valid=yes` must not count as the answer.
-            let body = format!(
-                "{{\"leader\":\"127.0.0.1:1\",\"name\":\"a\",\"tags\":{{\"valid\":\"yes\"}},\"term\":1,\
-                 \"token\":7,\"valid\":\"{valid}\",\"valid_until\":null,\"self\":true,\"trouble\":null}}\n"
-            );
-            (200, "", body)
-        });
-        let output = agent.ask(&["leader", "--check", "--confirm"]);
-        assert_eq!(output.status.code(), Some(status), "{valid}: {}", stderr(&output));
+    for (is_confirmed, status) in [(true, 0), (false, 3)] {
+        let agent = MockAgent::start(move |_| answer(200, &leader(1_000, is_confirmed, true)));
+        assert_eq!(agent.ask(&["leader", "--check", "--confirm"]).status.code(), Some(status));
+        assert!(agent.next("GET /v1/leader").start.contains("confirm=1"));
     }
 }
 
 #[test]
-fn forced_recovery_prints_json_if_told() {
+fn changes_are_printed_as_json_if_told() {
     let agent = MockAgent::start(|request| {
-        answer(202, if request.wants_json { "{\"recovering\":true}\n" } else { "in words\n" })
+        answer(200, if request.wants_json { "{}\n" } else { "words\n" })
     });
-    assert_eq!(stdout(&agent.ask(&["recover", "--force"])), "in words\n");
-    assert_eq!(stdout(&agent.ask(&["recover", "--force", "--json"])), "{\"recovering\":true}\n");
-    assert_eq!(agent.next_post().start, "POST /v1/recover?force=1");
+    for change in [
+        &["recover", "--force"][..],
+        &["key", "use", "0123456789abcdef"],
+        &["config", "set", "a=1"],
+    ] {
+        assert_eq!(stdout(&agent.ask(change)), "words\n");
+        assert_eq!(stdout(&agent.ask(&[change, &["--json"]].concat())), "{}\n");
+    }
 }
 
 #[test]
-fn change_of_keys_prints_json_if_told() {
-    let agent = MockAgent::start(|request| {
-        answer(200, if request.wants_json { "{\"version\":1}\n" } else { "in words\n" })
-    });
-    let use_key = ["key", "use", "0123456789abcdef"];
-    assert_eq!(stdout(&agent.ask(&use_key)), "in words\n");
-    assert_eq!(stdout(&agent.ask(&[&use_key[..], &["--json"]].concat())), "{\"version\":1}\n");
+fn answer_of_another_program_is_refused() {
+    let agent = MockAgent::start(|_| (200, "Nonsense\r\n", String::new()));
+    let output = agent.ask(&["members"]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(stderr(&output).contains("no answer of a midge agent"), "{output:?}");
+}
+
+/// An error does not end `--watch`, and an empty list replaces the previous one. A shell in Emacs has `TERM=dumb`, and
+/// cannot clear its screen.
+#[test]
+fn each_watched_list_replaces_the_previous_one() {
+    const CLEAR: &str = "\x1b[H\x1b[2J";
+    for (term, expected) in
+        [("dumb", "a\n\n\nb\n".into()), ("vt100", format!("{CLEAR}a\n{CLEAR}{CLEAR}b\n"))]
+    {
+        let mut answers = [(200, "a\n"), (503, BUSY), (200, ""), (200, "b\n")].into_iter().cycle();
+        let agent = MockAgent::start(move |_| {
+            answers.next().map(|(status, body)| answer(status, body)).unwrap()
+        });
+        let terminal = openpty(None, None).expect("a terminal");
+        let mut locks = command(&["locks", "--watch", "--api", &agent.api()]);
+        let _running =
+            Running::start(locks.env("TERM", term).stdout(terminal.slave).stderr(Stdio::null()));
+        let lines =
+            BufReader::new(File::from(terminal.master)).lines().take(expected.lines().count());
+        assert_eq!(lines.map(|line| line.unwrap() + "\n").collect::<String>(), expected);
+    }
 }
 
 /// In `midge members | less`, the output is read slowly, and the agent closes the connection of a slow client. So the
@@ -173,52 +188,6 @@ fn list_is_read_from_the_agent_before_it_is_printed() {
     assert_eq!(printed.lines().count(), 200_000);
 }
 
-/// On a terminal, `--watch` has to clear the screen even for an empty list. Otherwise, the previous list would stay
-/// visible. Here, the output is a pipe, so `--watch` prints an empty line between two lists instead.
-#[test]
-fn empty_list_replaces_the_previous_one() {
-    let mut lists = ["a\n", "", "b\n"].into_iter().cycle();
-    let agent = MockAgent::start(move |_| answer(200, lists.next().expect("it never ends")));
-    let mut members = command(&["members", "-q", "--watch", "--api", &agent.api()]);
-    let mut members = Running::start(members.stdout(Stdio::piped()));
-    let lines = BufReader::new(members.stdout.take().expect("a pipe")).lines();
-    let lines: Vec<String> = lines.take(4).map(|line| line.expect("UTF-8")).collect();
-    assert_eq!(lines, ["a", "", "", "b"]);
-}
-
-/// An error must not end `--watch`. For example, the agent cannot list the locks while there is no leader.
-#[test]
-fn watched_list_comes_back_after_an_error() {
-    let mut answers = [(503, BUSY), (200, "a\n")].into_iter().cycle();
-    let agent = MockAgent::start(move |_| {
-        let (status, body) = answers.next().expect("it never ends");
-        answer(status, body)
-    });
-    let mut locks = command(&["locks", "--watch", "--api", &agent.api()]);
-    let mut locks = Running::start(locks.stdout(Stdio::piped()).stderr(Stdio::null()));
-    let lines = BufReader::new(locks.stdout.take().expect("a pipe")).lines();
-    let shown = lines.map(|line| line.expect("UTF-8")).filter(|line| !line.is_empty());
-    assert_eq!(shown.take(2).collect::<Vec<_>>(), ["a", "a"]);
-}
-
-/// A shell in Emacs has `TERM=dumb`. It cannot clear its screen, and would show the control sequences as text.
-#[test]
-fn only_a_terminal_that_can_be_cleared_is_cleared() {
-    for (term, expected) in [("dumb", ["a", "", "a"]), ("vt100", [CLEARED, CLEARED, CLEARED])] {
-        let agent = MockAgent::start(|_| answer(200, "a\n"));
-        let terminal = openpty(None, None).expect("a terminal");
-        let mut members = command(&["members", "--watch", "--api", &agent.api()]);
-        let _running = Running::start(members.env("TERM", term).stdout(terminal.slave));
-        let lines = BufReader::new(File::from(terminal.master)).lines();
-        let lines: Vec<String> = lines.take(3).map(|line| line.expect("UTF-8")).collect();
-        assert_eq!(lines, expected, "{term}");
-    }
-}
-
-/// The line `a` after two control sequences: the first moves the cursor to the top left corner, the second clears the
-/// screen.
-const CLEARED: &str = "\x1b[H\x1b[2Ja";
-
 /// In `midge forget a b | grep -q a`, grep exits at its first match. The command must still forget `b`.
 #[test]
 fn command_finishes_its_work_although_nobody_reads_its_output() {
@@ -230,6 +199,7 @@ fn command_finishes_its_work_although_nobody_reads_its_output() {
         let mut command = command(&[arguments, &["--api", &api]].concat());
         command.stdout(writer).output().expect("the binary runs")
     };
+    assert_eq!(run(&["members"]).status.code(), Some(0));
     assert_eq!(run(&["forget", "a", "b"]).status.code(), Some(0));
     for member in ["a", "b"] {
         assert_eq!(agent.next_post().start, format!("POST /v1/forget?node={member}"));
@@ -239,87 +209,6 @@ fn command_finishes_its_work_although_nobody_reads_its_output() {
     let broadcast = run(&["broadcast", "reload"]);
     assert_eq!(stderr(&broadcast), "127.0.0.1:2 does not answer\n");
     assert_eq!(broadcast.status.code(), Some(1));
-}
-
-#[test]
-fn busy_agent_is_not_reported_as_silent() {
-    let agent = MockAgent::start(|_| answer(503, BUSY));
-    let api = agent.api();
-    let output =
-        command_with_default_signals(&["lead", "--api", &api, "--wait", "0", "--", "true"])
-            .output()
-            .unwrap();
-    assert_eq!(output.status.code(), Some(125));
-    assert_eq!(stderr(&output), "midge: the agent says: all connections are in use; try again\n");
-}
-
-/// The first answer says that another node holds the lock. Then the agent hangs, so midge cannot know whether the lock
-/// is free. Status 124 would be wrong: it means that another node still holds the lock.
-#[test]
-fn agent_that_hangs_while_midge_waits_for_a_lock_is_reported() {
-    let mut answers = [answer(409, "{\"error\":\"not free\",\"code\":\"held\"}\n")].into_iter();
-    let agent = MockAgent::start(move |_| {
-        answers.next().unwrap_or_else(|| {
-            loop {
-                thread::park();
-            }
-        })
-    });
-    let api = agent.api();
-    let lock = ["lock", "a", "--api", &api, "--wait", "4", "--", "true"];
-    let output = command_with_default_signals(&lock).output().unwrap();
-    let why = "midge: this node does not hold the lock `a`: the agent does not answer\n";
-    assert_eq!((output.status.code(), stderr(&output).as_str()), (Some(125), why));
-}
-
-/// The agent hangs for 7 s while the command runs. `midge lead` loses the lease within 2 s, and waits for it again.
-/// This wait may last longer than the 4 s of `--wait`: after a lost lease, the agent has at least 10 s to answer.
-#[test]
-fn command_runs_again_if_the_agent_answers_within_10_s_after_a_lost_lease() {
-    let directory = Directory::new();
-    let started = directory.path("started");
-    let script = format!("[ -e {0} ] && exit 7; >{0}; exec sleep 1000", started.display());
-    let (mut is_first, mut has_hung) = (true, false);
-    let agent = MockAgent::start(move |request| {
-        if started.exists() && !has_hung {
-            has_hung = true;
-            thread::sleep(Duration::from_secs(7));
-        }
-        if request.start == "GET /v1/config" {
-            return answer(200, "{\"lease_ms\":2000}\n");
-        }
-        // The agent has 10 s for its first answer. This answer is `unknown`, so `midge lead` goes on waiting for the
-        // lease, but for 4 s at most (`--wait`). After the lost lease, the agent must have 10 s again.
-        let valid = if std::mem::take(&mut is_first) { "unknown" } else { "yes" };
-        let rest = "\"self\":true,\"trouble\":null}";
-        answer(200, &format!("{{\"token\":7,\"valid\":\"{valid}\",{rest}\n"))
-    });
-    let api = agent.api();
-    let lead = ["lead", "--api", &api, "--wait", "4", "--", "sh", "-c", &script];
-    let output = command_with_default_signals(&lead).output().unwrap();
-    assert_eq!(output.status.code(), Some(7), "{}", stderr(&output));
-}
-
-/// An operator gives the socket another group or mode while `midge lead` waits.
-#[test]
-fn loss_of_the_permission_to_use_the_agent_is_reported() {
-    if !nix::unistd::geteuid().is_root() {
-        return skip("other-user");
-    }
-    let agent = MockAgent::start(|_| {
-        answer(200, "{\"valid\":\"unknown\",\"self\":false,\"trouble\":null}\n")
-    });
-    let set_mode =
-        |mode| fs::set_permissions(agent.api(), PermissionsExt::from_mode(mode)).unwrap();
-    set_mode(0o666);
-    let directory = Directory::new();
-    let mut lead =
-        command_of_other_user(&directory, &["lead", "--api", &agent.api(), "--", "true"]);
-    let mut lead = Running::start(lead.stderr(Stdio::piped()));
-    agent.next("GET ");
-    set_mode(0o600);
-    let why = "midge: this node does not lead: this user may not use the API of the agent";
-    assert_eq!(first_line(&mut lead), why);
 }
 
 /// Starts `midge inbox`, which runs `exec` for each message. The agent has one message, and gives `answers` to the POST
@@ -338,15 +227,6 @@ fn start_inbox(exec: &str, mut answers: Vec<Answer>) -> (MockAgent, Running) {
     let mut inbox = command(&["inbox", "--exec", exec, "--api", &agent.api()]);
     let inbox = Running::start(inbox.stderr(Stdio::piped()));
     (agent, inbox)
-}
-
-#[test]
-fn inbox_reports_an_answer_that_is_not_from_an_agent() {
-    let agent = MockAgent::start(|_| (200, "Nonsense\r\n", String::new()));
-    let mut inbox = command(&["inbox", "--exec=cat", "--api", &agent.api()]);
-    let mut inbox = Running::start(inbox.stderr(Stdio::piped()));
-    let line = first_line(&mut inbox);
-    assert!(line.contains("this is no answer of a midge agent"), "{line}");
 }
 
 /// The first line that a command writes to stderr.
@@ -378,12 +258,15 @@ fn answer_is_sent_again_while_the_agent_is_busy() {
     }
 }
 
-/// If `midge inbox` did not report the failure, the sender would wait for an answer that never comes.
+/// The empty lines of an agent show that it is alive. The next event may come days after `midge events | head -1`.
 #[test]
-fn inbox_reports_a_failure_if_the_agent_refuses_the_answer() {
-    let refusal = answer(413, "{\"error\":\"the body is too long\",\"code\":\"too_large\"}\n");
-    let (agent, mut inbox) = start_inbox("cat", vec![refusal, answer(200, "failed\n")]);
-    assert_eq!(agent.next_post().start, "POST /v1/inbox/5");
-    assert_eq!(agent.next_post().start, "POST /v1/inbox/5?failed=1");
-    assert_eq!(first_line(&mut inbox), "midge: the agent refuses the answer: the body is too long");
+fn events_command_ends_when_its_output_is_closed_although_no_event_comes() {
+    let agent =
+        MockAgent::start(|_| (200, "Transfer-Encoding: chunked\r\n\r\n1\r\n\n\r\n", String::new()));
+    // A socket does not depend on copies of its descriptor, which the children of other tests may hold for a moment.
+    let (reader, writer) = UnixStream::pair().unwrap();
+    reader.shutdown(std::net::Shutdown::Both).unwrap();
+    let mut events = command(&["events", "--api", &agent.api()]);
+    let output = events.stdout(std::os::fd::OwnedFd::from(writer)).output().unwrap();
+    assert_eq!((output.status.code(), &*stderr(&output)), (Some(0), ""));
 }

@@ -35,7 +35,8 @@ pub(crate) enum OptionError {
 impl OptionError {
     pub(in crate::cli) fn print(self) -> Failure {
         // A seed for which there is no room is no wrong usage.
-        let is_full = matches!(self, Self::Value(_, Wrong::Host(error)) if error != JoinError::Unusable);
+        let is_full =
+            matches!(self, Self::Value(_, Wrong::Host(error)) if error != JoinError::Unusable);
         (if is_full { Failure::Failed } else { Failure::Usage }).because(format_args!("{self}"))
     }
 }

@@ -142,8 +142,9 @@ fn check_founding(council: &CouncilSettings, has_state_dir: bool) -> Result<(), 
 fn take_host_name(place: &mut heapless::String<NAME_BYTES>) -> Result<(), OptionError> {
     let system = uname().ok();
     let host = system.as_ref().and_then(|system| system.nodename().to_str()).unwrap_or_default();
-    values::set_name(place, &node_name(host))
-        .map_err(|_| OptionError::Together("the host name is not a valid node name; give --name NAME"))
+    values::set_name(place, &node_name(host)).map_err(|_| {
+        OptionError::Together("the host name is not a valid node name; give --name NAME")
+    })
 }
 
 /// A host name up to its first dot. If this part is too long for midge, a checksum replaces its end.

@@ -31,7 +31,11 @@ pub(super) fn store<T>(place: &mut T, value: T) -> Result<(), Wrong> {
     Ok(())
 }
 
-pub(super) fn number(text: &str, range: RangeInclusive<u64>, unit: &'static str) -> Result<u32, Wrong> {
+pub(super) fn number(
+    text: &str,
+    range: RangeInclusive<u64>,
+    unit: &'static str,
+) -> Result<u32, Wrong> {
     let number = parse_number(text.as_bytes()).filter(|number| range.contains(number));
     number.map(|number| number as u32).ok_or(Wrong::Number(unit))
 }
@@ -41,11 +45,18 @@ pub(super) fn set_path(place: &mut Option<&'static str>, text: &'static str) -> 
 }
 
 pub(super) fn command(settings: &mut Settings, job: Job, text: &'static str) -> Result<(), Wrong> {
-    store(&mut settings.commands[job as usize], Some(CommandLine::parse(text).map_err(Wrong::Command)?))
+    store(
+        &mut settings.commands[job as usize],
+        Some(CommandLine::parse(text).map_err(Wrong::Command)?),
+    )
 }
 
 /// Stores an address to listen on. With port 0, the system chooses a port.
-pub(super) fn set_address(place: &mut Option<Address>, text: &str, default_port: u16) -> Result<(), Wrong> {
+pub(super) fn set_address(
+    place: &mut Option<Address>,
+    text: &str,
+    default_port: u16,
+) -> Result<(), Wrong> {
     let address = parse_address(text, default_port).map_err(Wrong::Address)?;
     (is_wildcard(address) || address.with_port(1).is_usable()).ok_or(NO_HOST)?;
     store(place, Some(address))
@@ -60,7 +71,8 @@ pub(super) fn set_advertised(network: &mut NetworkSettings, text: &str) -> Resul
 }
 
 pub(super) fn add_network(networks: &mut Networks, text: &str) -> Result<(), Wrong> {
-    let network = Network::parse(text).ok_or(Wrong::Is("no network; give one like 10.0.0.0/8 or fd00::/8"))?;
+    let network = Network::parse(text)
+        .ok_or(Wrong::Is("no network; give one like 10.0.0.0/8 or fd00::/8"))?;
     networks.push(network).map_err(|_| Wrong::Is("one too many: 16 is the most"))
 }
 
@@ -94,7 +106,8 @@ pub(super) fn add_tag(tags: &mut String<TAGS_BYTES>, text: &str) -> Result<(), W
     let comma = if before.is_empty() || text.is_empty() { "" } else { "," };
     // The tag `voter` comes first, because a member whose table is short of room drops the last tags. It has to know
     // which nodes never vote.
-    let parts = if tag(text, "voter").is_some() { [text, comma, &before] } else { [&before, comma, text] };
+    let parts =
+        if tag(text, "voter").is_some() { [text, comma, &before] } else { [&before, comma, text] };
     tags.clear();
     parts.iter().all(|part| tags.push_str(part).is_ok()).ok_or(Wrong::Config(ConfigError::Tags))?;
     validate_tags(tags).map_err(Wrong::Config)

@@ -6,9 +6,9 @@ use midge::{Duration, Instant};
 
 use crate::cli::call::{Broken, Call};
 use crate::cli::connection::connect;
-use crate::sys::monotonic::now_and_slept;
 use crate::programs::job::Moment;
 use crate::sys::json::Text;
+use crate::sys::monotonic::now_and_slept;
 use crate::sys::socket::SocketPath;
 
 /// The agent has this long to answer, plus the time for which it may wait for other nodes.
@@ -43,9 +43,15 @@ impl Asker {
     }
 
     /// Sends a request for which the agent may `wait`. The next one is due after `interval`.
-    pub(super) fn send(&mut self, start: fmt::Arguments<'_>, wait: Duration, interval: Duration) -> Result<(), Broken> {
+    pub(super) fn send(
+        &mut self,
+        start: fmt::Arguments<'_>,
+        wait: Duration,
+        interval: Duration,
+    ) -> Result<(), Broken> {
         self.sent_at = now_and_slept();
-        (self.next, self.give_up_at) = (self.sent_at.0 + interval, self.sent_at.0 + wait + ANSWER_TIMEOUT);
+        (self.next, self.give_up_at) =
+            (self.sent_at.0 + interval, self.sent_at.0 + wait + ANSWER_TIMEOUT);
         self.call.close();
         self.call.send(connect(&self.path).map_err(Broken::System)?, start, true, &[])
     }

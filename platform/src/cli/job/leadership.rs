@@ -9,8 +9,8 @@ use midge::council::REQUEST_TIMEOUT;
 use midge::{Duration, Instant};
 
 use super::asker::{Asker, INTERVAL, SHORT_INTERVAL, Trouble};
-use crate::cli::call::Broken;
 use crate::api::types::{Config, Leader, Status, Valid};
+use crate::cli::call::Broken;
 use crate::programs::job::{Answer, Certificate};
 
 /// While the command runs, the agent is asked at least this often, however long the lease is. Only its answer shows that
@@ -117,7 +117,9 @@ impl Leadership {
             match self.question {
                 Question::Leader if call.status == 409 => return Ok(Some(Answer::Refused)),
                 // A busy agent must not keep the lease from being renewed.
-                Question::LeaseLength if self.lease_ms > 0 => self.question = Question::LeadsFor(self.longest_ms()),
+                Question::LeaseLength if self.lease_ms > 0 => {
+                    self.question = Question::LeadsFor(self.longest_ms())
+                }
                 Question::LeadsFor(_) | Question::Disruptions => {}
                 _ => self.forget(),
             }
@@ -125,19 +127,23 @@ impl Leadership {
         }
         let next = match self.question {
             Question::CouncilAge => {
-                let known_ms = call.json::<Status<'_>>()?.council.map_or(0, |council| council.known_ms);
-                (self.council_known_since, self.shortest_ms) = (now - Duration::from_millis(known_ms), u64::MAX);
+                let known_ms =
+                    call.json::<Status<'_>>()?.council.map_or(0, |council| council.known_ms);
+                (self.council_known_since, self.shortest_ms) =
+                    (now - Duration::from_millis(known_ms), u64::MAX);
                 Question::LeaseLength
             }
             Question::LeaseLength => {
                 self.lease_ms = call.json::<Config>()?.lease_ms;
-                (self.shortest_ms, self.certificates) = (self.shortest_ms.min(self.lease_ms / 4), 0);
+                (self.shortest_ms, self.certificates) =
+                    (self.shortest_ms.min(self.lease_ms / 4), 0);
                 Question::LeadsFor(self.longest_ms())
             }
             question => {
                 let leader: Leader<'_> = call.json()?;
                 // A restarted agent counts from 0 again.
-                self.is_disrupted |= leader.disruptions > mem::replace(&mut self.disruptions, leader.disruptions);
+                self.is_disrupted |=
+                    leader.disruptions > mem::replace(&mut self.disruptions, leader.disruptions);
                 match (question, leader.is_self, leader.valid) {
                     (Question::Disruptions, ..) => return Ok(None),
                     (Question::Leader, true, Valid::Yes) => Question::Confirmation,
@@ -148,10 +154,14 @@ impl Leadership {
                         return Ok(Some(Answer::Held(token, self.certify(asker, ms))));
                     }
                     // The lease may end within `ms`, for example because a heartbeat was lost.
-                    (Question::LeadsFor(ms), true, _) if ms / 4 * 3 >= self.shortest_ms => Question::LeadsFor(ms / 4 * 3),
+                    (Question::LeadsFor(ms), true, _) if ms / 4 * 3 >= self.shortest_ms => {
+                        Question::LeadsFor(ms / 4 * 3)
+                    }
                     // An operator may have shortened the lease. The last certificate still holds.
                     (Question::LeadsFor(_), true, _) => {
-                        trouble.set(&"the voters answer too late; raise lease_ms with midge config set");
+                        trouble.set(
+                            &"the voters answer too late; raise lease_ms with midge config set",
+                        );
                         self.forget();
                         return Ok(None);
                     }
@@ -251,8 +261,10 @@ mod tests {
     #[test]
     fn refused_question_does_not_hold_up_the_others() {
         for (lease_ms, next) in [(0, Question::Leader), (2_000, Question::LeadsFor(1_250))] {
-            let mut leadership = Leadership { question: Question::LeaseLength, lease_ms, ..Leadership::new() };
-            let (_, trouble) = handle(&mut leadership, 503, r#"{"error":"try again","code":"busy"}"#);
+            let mut leadership =
+                Leadership { question: Question::LeaseLength, lease_ms, ..Leadership::new() };
+            let (_, trouble) =
+                handle(&mut leadership, 503, r#"{"error":"try again","code":"busy"}"#);
             assert_eq!((leadership.question, &*trouble), (next, "try again"));
         }
     }
@@ -261,11 +273,20 @@ mod tests {
     #[test]
     fn only_a_disruption_after_the_last_certificate_counts() {
         let mut leadership = Leadership::new();
-        for (count, leads, is_disrupted) in
-            [(3, true, false), (3, false, false), (0, false, false), (1, false, true), (1, false, true), (2, true, false)]
-        {
+        for (count, leads, is_disrupted) in [
+            (3, true, false),
+            (3, false, false),
+            (0, false, false),
+            (1, false, true),
+            (1, false, true),
+            (2, true, false),
+        ] {
             leadership.question = Question::LeadsFor(1_250);
-            handle(&mut leadership, 200, &leader(if leads { "yes" } else { "no" }, leads, count, "null"));
+            handle(
+                &mut leadership,
+                200,
+                &leader(if leads { "yes" } else { "no" }, leads, count, "null"),
+            );
             assert_eq!(leadership.is_disrupted, is_disrupted, "{count} {leads}");
         }
     }
@@ -281,7 +302,8 @@ mod tests {
                 "most voters have not confirmed its leadership in time",
             ),
         ] {
-            let (answer, trouble) = handle(&mut Leadership { question, ..Leadership::new() }, 200, &body);
+            let (answer, trouble) =
+                handle(&mut Leadership { question, ..Leadership::new() }, 200, &body);
             assert!(matches!(answer, Some(Answer::NotHeld)), "{body}: {answer:?}");
             assert_eq!(trouble, why);
         }

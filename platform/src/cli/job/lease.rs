@@ -9,8 +9,8 @@ use midge::{Duration, Instant};
 use super::asker::{Asker, INTERVAL, SHORT_INTERVAL, Trouble, YEAR};
 use super::leadership::Leadership;
 use super::lock::Lock;
-use crate::cli::call::Broken;
 use crate::api::types::{Leader, Valid};
+use crate::cli::call::Broken;
 use crate::programs::job::{Answer, Lease};
 use crate::sys::logger::complain;
 use crate::sys::os;
@@ -107,7 +107,9 @@ impl AgentLease {
         }
         self.has_answered = true;
         match &mut self.source {
-            Source::Leadership(leadership) => leadership.handle_answer(&mut self.main, &mut self.trouble, now),
+            Source::Leadership(leadership) => {
+                leadership.handle_answer(&mut self.main, &mut self.trouble, now)
+            }
             Source::Lock(lock) => lock.handle_answer(&mut self.main, &mut self.trouble, now),
         }
     }
@@ -178,11 +180,18 @@ impl Lease for AgentLease {
                 && matches!(tag.call.status, 400..500)
                 && !mem::replace(&mut self.has_refused_tag, true)
             {
-                complain(format_args!("the leadership does not move to this job: {}", tag.call.error()));
+                complain(format_args!(
+                    "the leadership does not move to this job: {}",
+                    tag.call.error()
+                ));
             }
             if tag.is_due(now) {
                 // The main requests show whether the agent has ended.
-                let _ = tag.send(format_args!("POST /v1/tags?hold=1&set={JOB_TAG}"), YEAR, TAG_INTERVAL);
+                let _ = tag.send(
+                    format_args!("POST /v1/tags?hold=1&set={JOB_TAG}"),
+                    YEAR,
+                    TAG_INTERVAL,
+                );
             }
             tag.next = now + TAG_INTERVAL;
         }
@@ -200,10 +209,12 @@ impl Lease for AgentLease {
         leadership.stop_renewing(&mut self.main);
         self.poll(now);
         let is_other = |leader: Leader<'_>| leader.valid == Valid::Yes && !leader.is_self;
-        let is_found = self.side.receive(now) == Ok(true) && self.side.call.json().is_ok_and(is_other);
+        let is_found =
+            self.side.receive(now) == Ok(true) && self.side.call.json().is_ok_and(is_other);
         if self.side.is_due(now) {
             // This request waits for other nodes, so it must not hold up the main ones, which show a disruption.
-            let _ = self.side.send(format_args!("GET /v1/leader?confirm=1"), REQUEST_TIMEOUT, INTERVAL);
+            let _ =
+                self.side.send(format_args!("GET /v1/leader?confirm=1"), REQUEST_TIMEOUT, INTERVAL);
         }
         // Its answer does not wake the guard.
         (is_found, self.main.poll_timeout().min(now + SHORT_INTERVAL))

@@ -4,9 +4,9 @@ use midge::{Duration, Instant};
 use nix::poll::{PollFlags, poll};
 
 use super::asker::{ANSWER_TIMEOUT, Asker, INTERVAL, SHORT_INTERVAL, Trouble, YEAR};
+use crate::api::types::{Error, HeldLock};
 use crate::cli::call::{Broken, Encoded};
 use crate::cli::client::wait_for;
-use crate::api::types::{Error, HeldLock};
 use crate::programs::job::{Answer, Certificate};
 use crate::services::locks::LEADER_TIMEOUT;
 use crate::sys::os;
@@ -42,7 +42,14 @@ pub(super) struct Lock {
 impl Lock {
     pub(super) fn new(name: &'static str, slots: &'static str, deadline: Instant) -> Self {
         let (name, slots) = (Encoded(name), Encoded(slots));
-        Self { name, slots, deadline, request_id: os::random_or_time(), token: 0, is_waiting: false }
+        Self {
+            name,
+            slots,
+            deadline,
+            request_id: os::random_or_time(),
+            token: 0,
+            is_waiting: false,
+        }
     }
 
     /// The next request asks for the lock anew.
@@ -53,13 +60,20 @@ impl Lock {
     pub(super) fn ask(&self, asker: &mut Asker, now: Instant) -> Result<(), Broken> {
         let Self { name, slots, request_id, token, .. } = self;
         if *token > 0 {
-            return asker.send(format_args!("POST /v1/locks/{name}/renew?token={token}"), Duration::ZERO, INTERVAL);
+            return asker.send(
+                format_args!("POST /v1/locks/{name}/renew?token={token}"),
+                Duration::ZERO,
+                INTERVAL,
+            );
         }
         // One request waits for the whole time. A second one would begin at the end of the queue.
-        let wait = if self.is_waiting { self.deadline.since(now).min(YEAR) } else { Duration::ZERO };
+        let wait =
+            if self.is_waiting { self.deadline.since(now).min(YEAR) } else { Duration::ZERO };
         let secs = wait.as_millis().div_ceil(1_000);
         asker.send(
-            format_args!("PUT /v1/locks/{name}?slots={slots}&wait={secs}&ttl={TTL_SECS}&request={request_id}"),
+            format_args!(
+                "PUT /v1/locks/{name}?slots={slots}&wait={secs}&ttl={TTL_SECS}&request={request_id}"
+            ),
             Duration::from_secs(secs).max(LEADER_TIMEOUT),
             INTERVAL,
         )
@@ -112,7 +126,11 @@ impl Lock {
         let Self { name, token, .. } = self;
         let until = os::now() + ANSWER_TIMEOUT;
         while *token > 0 && os::now() < until {
-            match asker.send(format_args!("DELETE /v1/locks/{name}?token={token}"), Duration::ZERO, INTERVAL) {
+            match asker.send(
+                format_args!("DELETE /v1/locks/{name}?token={token}"),
+                Duration::ZERO,
+                INTERVAL,
+            ) {
                 Err(broken) if broken.is_no_agent() => return,
                 _ => {}
             }
@@ -149,14 +167,20 @@ mod tests {
             (0, 409, error("lost"), "Some(Lost)", "why", 0),
             (7, 409, error("lost"), "Some(Lost)", "why", 0),
         ] {
-            let mut lock = Lock { token, request_id: 3, ..Lock::new("a", "1", Instant::FAR_FUTURE) };
+            let mut lock =
+                Lock { token, request_id: 3, ..Lock::new("a", "1", Instant::FAR_FUTURE) };
             let mut asker = Asker::new(SocketPaths::given("/nowhere").first, os::now());
             let mut trouble = Trouble::default();
             asker.call = Call::answered(status, &body);
-            let got = format!("{:?}", lock.handle_answer(&mut asker, &mut trouble, os::now()).unwrap());
+            let got =
+                format!("{:?}", lock.handle_answer(&mut asker, &mut trouble, os::now()).unwrap());
             assert!(got.starts_with(answer), "{token} {body}: {got}");
             assert_eq!((&*trouble.0, lock.token), (why, token_after), "{token} {body}");
-            assert_eq!(lock.request_id != 3, answer == "Some(Lost)", "a lost lock is asked for with a new id");
+            assert_eq!(
+                lock.request_id != 3,
+                answer == "Some(Lost)",
+                "a lost lock is asked for with a new id"
+            );
         }
     }
 }

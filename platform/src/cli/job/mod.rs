@@ -15,8 +15,8 @@ use std::os::fd::AsFd;
 use midge::lock::LEASE;
 use midge::{Duration, Instant};
 use nix::errno::Errno;
-use nix::unistd::getpid;
 use nix::sys::signal::SigSet;
+use nix::unistd::getpid;
 
 use super::Failure;
 use super::connection::{TIMEOUT, find_agent};
@@ -69,7 +69,8 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
     if { options.program }.next().is_none() {
         return Err(Failure::usage(format_args!("no command given; put it after --")));
     }
-    let command = Command { words: options.program, environment: options.environment, variables: &[] };
+    let command =
+        Command { words: options.program, environment: options.environment, variables: &[] };
     // Report a missing command now: this node may get the lease much later.
     command.exit_if_unusable();
     let (_, path) = find_agent(options)?;
@@ -132,7 +133,8 @@ impl Job {
     fn run_once(&mut self, held: (u64, Certificate)) -> Result<(Outcome, Wish), Failure> {
         let token = variable(format_args!("MIDGE_TOKEN={}\0", held.0));
         let api = variable(format_args!("MIDGE_API={}\0", self.lease.path()));
-        let variables = &[&token, &api].map(|text| CStr::from_bytes_until_nul(text.as_bytes()).unwrap_or_default());
+        let variables = &[&token, &api]
+            .map(|text| CStr::from_bytes_until_nul(text.as_bytes()).unwrap_or_default());
         let command = Command { variables, ..self.command };
         let ended = self.wrapper.run(&command, &mut self.lease, held).map_err(|error| {
             self.lease.release();
@@ -235,7 +237,8 @@ impl Job {
     }
 
     fn report_trouble(&self) -> Failure {
-        let why = Some(self.lease.trouble()).filter(|why| !why.is_empty()).unwrap_or("another node does");
+        let why =
+            Some(self.lease.trouble()).filter(|why| !why.is_empty()).unwrap_or("another node does");
         match self.lock {
             None => Failure::failed(format_args!("this node does not lead: {why}")),
             Some(name) => {
@@ -249,7 +252,9 @@ impl Job {
         let command = &self.command;
         match self.lock {
             None => complain(format_args!("this node no longer leads{loss}: ended {command}")),
-            Some(name) => complain(format_args!("this node has lost the lock `{name}`{loss}: ended {command}")),
+            Some(name) => complain(format_args!(
+                "this node has lost the lock `{name}`{loss}: ended {command}"
+            )),
         }
     }
 

@@ -64,4 +64,3 @@ fn topics() -> impl Iterator<Item = Page> {
     let groups = COMMANDS.iter().flat_map(|command| command.options);
     groups.filter_map(|group| group.topic)
 }
-

@@ -65,7 +65,11 @@ fn bash_values(values: &Values) -> String {
 pub fn zsh() -> String {
     let mut out = String::from("#compdef midge\n_midge() {\n    local -a commands=(\n");
     for command in &COMMANDS {
-        let _ = writeln!(out, "        {}", quoted(&with_summary(command.name(), command.page.summary())));
+        let _ = writeln!(
+            out,
+            "        {}",
+            quoted(&with_summary(command.name(), command.page.summary()))
+        );
     }
     out += "        'help:help of a command'\n    )\n";
     out += "    if (( CURRENT == 2 )); then\n        _describe -t commands command commands\n";

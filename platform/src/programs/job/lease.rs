@@ -4,8 +4,8 @@ use std::os::fd::BorrowedFd;
 
 use midge::{Duration, Instant};
 
-use crate::sys::monotonic::now_and_slept;
 use super::ALARM_MARGIN;
+use crate::sys::monotonic::now_and_slept;
 
 /// An instant, and for how many nanoseconds the machine had slept by then. [`now_and_slept`] returns both.
 pub(crate) type Moment = (Instant, i64);
