@@ -242,12 +242,6 @@ impl Strings {
         Self(first)
     }
 
-    /// The pointers to all strings, and the null pointer after the last one.
-    pub(crate) fn pointers(self) -> &'static [*const c_char] {
-        // SAFETY: the caller of `new` has promised that these pointers stay for the rest of the process.
-        unsafe { core::slice::from_raw_parts(self.0, self.count() + 1) }
-    }
-
     /// The value of an environment variable, if it is UTF-8.
     #[inline(never)]
     pub(crate) fn variable(self, name: &str) -> Option<&'static str> {
