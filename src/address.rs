@@ -2,16 +2,16 @@
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
-use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use core::net::{IpAddr, Ipv6Addr, SocketAddr};
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 /// An IPv4 or IPv6 address with a port, which identifies a member.
 ///
 /// An IPv4 address is stored as an IPv4-mapped IPv6 address (RFC 4291 section 2.5.5.2), as dual-stack sockets report
 /// it. If all bytes are zero, the value is [`NONE`](Self::NONE).
-#[derive(Clone, Copy, Default, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(from = "SocketAddr", into = "SocketAddr")]
+#[derive(Clone, Copy, Default, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(from = "SocketAddr")]
 pub struct Address {
     ip: [u8; 16],
     port: u16,
@@ -71,10 +71,7 @@ impl Address {
 
     /// The IP address.
     pub fn ip(&self) -> IpAddr {
-        match self.octets_v4() {
-            Some(octets) => IpAddr::V4(Ipv4Addr::from(octets)),
-            None => IpAddr::V6(Ipv6Addr::from(self.ip)),
-        }
+        Ipv6Addr::from(self.ip).to_canonical()
     }
 
     /// Whether a node can have this address. `0.0.0.0`, `::`, multicast addresses, the IPv4 broadcast address and port
@@ -126,49 +123,12 @@ impl From<Address> for SocketAddr {
 }
 
 impl fmt::Display for Address {
-    /// Writes `10.0.0.1:6434` or `[2001:db8::1]:6434`. The address formatters of the standard library would add 2 kB to
-    /// the smallest binary.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let port = self.port;
-        match self.octets_v4() {
-            Some([a, b, c, d]) => write!(f, "{a}.{b}.{c}.{d}:{port}"),
-            None => {
-                f.write_str("[")?;
-                write_v6(f, &self.ip)?;
-                write!(f, "]:{port}")
-            }
+        match self.ip() {
+            IpAddr::V4(ip) => write!(f, "{ip}:{}", self.port),
+            IpAddr::V6(ip) => write!(f, "[{ip}]:{}", self.port),
         }
     }
-}
-
-/// Writes an IPv6 address as in RFC 5952: `::` replaces the longest run of zero groups. If several runs are equally
-/// long, it replaces the first one.
-fn write_v6(f: &mut fmt::Formatter<'_>, octets: &[u8; 16]) -> fmt::Result {
-    let group = |at: usize| u16::from_be_bytes([octets[2 * at], octets[2 * at + 1]]);
-    // The start and the end of the longest run of zero groups so far. `::` must not stand for a single group, so the
-    // search starts with a run of length 1, which only a longer run replaces. This first run is at group 8, which does
-    // not exist, so it is never written.
-    let (mut start, mut end) = (8, 9);
-    for from in 0..8 {
-        let zeroes = (from..8).take_while(|at| group(*at) == 0).count();
-        if zeroes > end - start {
-            (start, end) = (from, from + zeroes);
-        }
-    }
-    let mut at = 0;
-    let mut separator = "";
-    while at < 8 {
-        if at == start {
-            f.write_str("::")?;
-            separator = "";
-            at = end;
-        } else {
-            write!(f, "{separator}{:x}", group(at))?;
-            separator = ":";
-            at += 1;
-        }
-    }
-    Ok(())
 }
 
 impl fmt::Debug for Address {
@@ -177,45 +137,11 @@ impl fmt::Debug for Address {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use std::net::{Ipv6Addr, SocketAddr};
-    use std::string::ToString;
-
-    use super::Address;
-
-    #[test]
-    fn addresses_are_written_as_by_the_standard_library() {
-        let ips = [
-            "::",
-            "::1",
-            "1::",
-            "1:0:0:2::",
-            "1:0:0:2::3:0",
-            "0:1:0:1:0:1:0:1",
-            "1:0:2:0:0:3:0:0",
-            "fe80::1",
-            "2001:db8:0:1:1:1:1:1",
-            "ff02::2",
-            "1:2:3:4:5:6:7:8",
-            "0:0:1::",
-        ];
-        for ip in ips.iter().filter_map(|ip| ip.parse::<Ipv6Addr>().ok()) {
-            let socket = SocketAddr::new(ip.into(), 6434);
-            assert_eq!(Address::from(socket).to_string(), socket.to_string());
+impl Serialize for Address {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            return serializer.collect_str(self);
         }
-        for socket in ["10.0.0.1:6434", "0.0.0.0:0", "255.255.255.255:65535"] {
-            let parsed: SocketAddr = socket.parse().unwrap();
-            assert_eq!(Address::from(parsed).to_string(), socket);
-        }
-    }
-
-    #[test]
-    fn zero_groups_are_shortened_as_by_the_standard_library() {
-        for pattern in (0..=255_u32).step_by(crate::MIRI_DIVISOR as usize) {
-            let groups: [u16; 8] = core::array::from_fn(|at| (pattern >> at & 1) as u16 * 0xa0b);
-            let socket = SocketAddr::new(Ipv6Addr::from(groups).into(), 1);
-            assert_eq!(Address::from(socket).to_string(), socket.to_string());
-        }
+        SocketAddr::from(*self).serialize(serializer)
     }
 }

@@ -8,7 +8,7 @@ use crate::limits::{EPOCH_END, MEMBERS_MAX, PROTOCOLS};
 use crate::names;
 pub use crate::names::{are_tags, tag};
 use crate::wire::PROTOCOL;
-pub use crate::wire::introduction::{short_name, shortened};
+pub use crate::wire::{short_name, shortened};
 use crate::words::line;
 
 /// The settings of a node. [`Node::init`](crate::Node::init) copies them.

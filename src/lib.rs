@@ -96,6 +96,7 @@ pub mod config;
 pub mod council;
 pub mod event;
 mod id;
+mod incarnation;
 pub mod limits;
 pub mod lock;
 pub mod member;

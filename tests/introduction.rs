@@ -85,7 +85,7 @@ fn describe(out: &mut String, from: Address, to: Address, bytes: &[u8]) {
         let hex: Vec<String> = line.iter().map(|byte| format!("{byte:02x}")).collect();
         writeln!(out, "    {}", hex.join(" ")).unwrap();
     }
-    let Header { advertised, partial, wants_details, leaving, incarnation, digest } =
+    let Header { advertised, partial, wants_details, leaving, incarnation, digest, .. } =
         datagram.header;
     write!(out, "  header: incarnation {incarnation}, digest {digest:08x}").unwrap();
     if let Some(advertised) = advertised {
@@ -137,7 +137,7 @@ fn words(section: Section<'_>) -> String {
             format!("buckets: {}", words.join(", "))
         }
         Section::Refused(refused) => format!("refused: {}", refused.reason),
-        Section::Unknown(kind, _) => format!("unknown section {kind}"),
+        Section::Unknown(kind) => format!("unknown section {kind}"),
     }
 }
 
@@ -151,7 +151,7 @@ fn echo_words(echo: Option<Token>) -> String {
 
 fn details_words(details: Details<'_>) -> String {
     let Details { life, id, protocol_low, protocol_high, period_ms, name, tags, .. } = details;
-    let life = token(Token(life));
+    let life = token(life);
     format!(
         "life {life}, id {id:016x}, protocol {protocol_low} to {protocol_high}, \
          period {period_ms} ms, name {name}, tags {tags}"

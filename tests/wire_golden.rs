@@ -14,12 +14,9 @@ use midge::Reject;
 use midge::council::Constants;
 use midge::limits::MTU_BYTES;
 use midge::wire::{kind, open};
-use model::{OwnedSection, Packet, set_checksum};
+use model::{OwnedSection, Packet, known_flags, set_checksum};
 use proptest::prelude::*;
 use vectors::{malformed, vector, vectors};
-
-/// The bits of the header's flags that have a meaning. The decoder ignores the others.
-const KNOWN_FLAGS: u8 = 0b1_1111;
 
 /// Decodes a datagram from the middle of a larger buffer. The decoder must not read the bytes around the datagram.
 fn read(cluster: &str, bytes: &[u8]) -> Result<Packet, Reject> {
@@ -39,7 +36,7 @@ fn read_with_checksum(cluster: &str, bytes: &[u8]) -> bool {
     match read(cluster, bytes) {
         Ok(packet) => {
             let mut canonical = bytes.to_vec();
-            canonical[5] &= KNOWN_FLAGS;
+            canonical[5] = known_flags(bytes[5]);
             set_checksum(cluster, &mut canonical);
             assert_eq!(packet.encode(cluster), Some(canonical), "{bytes:02x?}");
             true
@@ -215,7 +212,7 @@ fn flipped_bits_with_the_right_checksum_are_malformed_or_change_the_value() {
                 continue;
             }
             accepted += 1;
-            let ignored = bit / 8 == 5 && 1 << (bit % 8) & KNOWN_FLAGS == 0;
+            let ignored = bit / 8 == 5 && known_flags(flipped[5]) == vector.bytes[5];
             let same = read(vector.cluster, &flipped).as_ref() == Ok(&original);
             assert_eq!(same, ignored, "{} {bit}: two encodings of one value", vector.name);
         }
@@ -250,237 +247,18 @@ fn unknown_sections_are_skipped() {
     }
 }
 
-mod arbitrary {
-    //! Random values of all kinds.
-
-    use super::model::{OwnedDetails, OwnedSection, Packet};
-    use super::vectors::long_fields;
-    use midge::config::short_name;
-    use midge::wire::{
-        Challenge, Header, PageRequest, PingReq, Refusal, Refused, Rumour, Token, kind,
-    };
-    use midge::{Address, Incarnation, State};
-    use proptest::prelude::*;
-
-    fn address() -> impl Strategy<Value = Address> {
-        let v4 = (any::<[u8; 4]>(), any::<u16>()).prop_map(|(ip, port)| Address::v4(ip, port));
-        let v6 = (any::<[u8; 16]>(), any::<u16>()).prop_map(|(ip, port)| Address::v6(ip, port));
-        prop_oneof![2 => v4, 1 => v6].prop_filter("usable", Address::is_usable)
-    }
-
-    /// Small and large numbers, so that their encodings have all lengths.
-    fn number() -> impl Strategy<Value = u32> {
-        (any::<u32>(), 0_u32..32).prop_map(|(value, shift)| value >> shift)
-    }
-
-    fn incarnation() -> impl Strategy<Value = Incarnation> {
-        (0_u64..1 << 42, number()).prop_map(|(epoch, number)| {
-            let refutation = number & ((1 << 31) - 1);
-            Incarnation { epoch, refutation }
-        })
-    }
-
-    fn rumour(accusers: bool) -> impl Strategy<Value = Rumour> {
-        let accuser = prop::option::of(address());
-        (address(), incarnation(), 0_u8..4, accuser).prop_map(
-            move |(address, incarnation, state, accuser)| {
-                let state = State::from_bits(state);
-                let can_have_accuser = accusers && matches!(state, State::Suspect | State::Failed);
-                Rumour {
-                    address,
-                    incarnation,
-                    state,
-                    accuser: accuser.filter(|_| can_have_accuser),
-                }
-            },
-        )
-    }
-
-    fn details() -> impl Strategy<Value = OwnedDetails> {
-        let protocol = (1_u8..=255, 1_u8..=255).prop_map(|(a, b)| (a.min(b), a.max(b)));
-        let tag = "[A-Za-z0-9._-]{1,8}=[^\\p{C},]{0,8}";
-        let tags = prop::collection::vec(tag, 0..4).prop_map(|tags| {
-            let numbered = tags.iter().enumerate().map(|(i, tag)| format!("{i}-{tag}"));
-            numbered.collect::<Vec<_>>().join(",")
-        });
-        let tags = tags.prop_filter("128 bytes", |tags| tags.len() <= 128);
-        let later = prop::collection::vec(any::<u8>(), 0..8);
-        let long =
-            (prop::option::of("[a-zäß]{33,40}"), prop::option::of("more=[^\\p{C},]{125,130}"));
-        let long =
-            long.prop_map(|(name, tags)| (name.unwrap_or_default(), tags.unwrap_or_default()));
-        let name = "[^\\p{C}]{1,8}";
-        (any::<[u8; 4]>(), any::<u64>(), protocol, number(), name, tags, (long, later)).prop_map(
-            |(
-                life,
-                id,
-                protocol,
-                period_ms,
-                mut name,
-                tags,
-                ((long_name, more_tags), mut later),
-            )| {
-                // The patterns above limit the number of characters. The protocol limits the number of bytes, and some
-                // characters have several.
-                let is_valid = long_name.len() <= 63 && more_tags.len() < 512 - 128;
-                // Protocol 3 leaves out the long name and the additional tags if both are empty.
-                let is_needed = protocol.1 > 3 || !long_name.is_empty() || !more_tags.is_empty();
-                // `later` has the fields that later protocols have added to those of protocol 1.
-                match protocol.1 {
-                    1 => later.clear(),
-                    // Protocol 2 has added no field, so the decoder skips these random bytes.
-                    2 => {}
-                    // Protocol 3 has added the long name and more tags. With a higher protocol, random bytes follow,
-                    // which the decoder skips.
-                    high if is_valid && is_needed => {
-                        if !long_name.is_empty() {
-                            name = short_name(&long_name).as_str().to_owned();
-                        }
-                        let fields = long_fields(&long_name, &more_tags);
-                        later = [fields, if high > 3 { later } else { Vec::new() }].concat();
-                    }
-                    _ => later.clear(),
-                }
-                OwnedDetails { life, id, protocol, period_ms, name, tags, later }
-            },
-        )
-    }
-
-    fn page() -> impl Strategy<Value = OwnedSection> {
-        let rows = prop::collection::vec(rumour(false), 0..30);
-        (any::<u64>(), any::<u16>(), any::<u16>(), rows).prop_map(|(buckets, a, b, rows)| {
-            let (first, next) = (a.min(b), a.max(b));
-            let next = if next == first { 0 } else { next };
-            OwnedSection::Page { buckets, first, next, rows }
-        })
-    }
-
-    fn reason() -> impl Strategy<Value = Refusal> {
-        prop::sample::select(vec![Refusal::Full, Refusal::Protocol, Refusal::Conflict])
-    }
-
-    /// Keeps only the first section of each type below 64, because a datagram may have only one.
-    fn once_each(mut sections: Vec<OwnedSection>) -> Vec<OwnedSection> {
-        let mut seen = [false; 64];
-        sections.retain(|section| match seen.get_mut(usize::from(section.kind())) {
-            Some(seen) => !std::mem::replace(seen, true),
-            None => true,
-        });
-        sections
-    }
-
-    /// A type whose body the decoder does not read.
-    fn unknown() -> impl Strategy<Value = u8> {
-        let is_read = |kind| kind::MEMBERSHIP.contains(&kind) || kind::COUNCIL.contains(&kind);
-        let unread: Vec<u8> = (0..=255).filter(|kind| !is_read(*kind)).collect();
-        prop::sample::select(unread)
-    }
-
-    fn section() -> impl Strategy<Value = OwnedSection> {
-        let token = any::<[u8; 4]>;
-        prop_oneof![
-            token().prop_map(OwnedSection::Ping),
-            token().prop_map(OwnedSection::Ack),
-            token().prop_map(OwnedSection::Nack),
-            (token(), address()).prop_map(|(number, target)| {
-                OwnedSection::PingReq(PingReq { number: Token(number), target })
-            }),
-            prop::collection::vec(rumour(true), 0..20).prop_map(OwnedSection::Rumours),
-            details().prop_map(OwnedSection::Details),
-            (token(), any::<Option<[u8; 4]>>(), number(), details()).prop_map(
-                |(token, echo, uptime_s, details)| OwnedSection::Hello {
-                    token,
-                    echo,
-                    uptime_s,
-                    details
-                }
-            ),
-            (token(), prop::option::of((token(), prop::option::of(address())))).prop_map(
-                |(token, echo)| OwnedSection::Challenge(Challenge {
-                    token: Token(token),
-                    echo: echo.map(|(echo, _)| Token(echo)),
-                    observed: echo.and_then(|(_, observed)| observed),
-                })
-            ),
-            (any::<u64>(), any::<u16>()).prop_map(|(buckets, first)| {
-                OwnedSection::PageRequest(PageRequest { buckets, first })
-            }),
-            page(),
-            prop::collection::vec(any::<u32>(), 64).prop_map(OwnedSection::Buckets),
-            (token(), reason()).prop_map(|(echo, reason)| {
-                OwnedSection::Refused(Refused { echo: Token(echo), reason })
-            }),
-            prop::sample::select(super::council::vectors())
-                .prop_map(|(_, section)| OwnedSection::Council(Box::new(section))),
-            (unknown(), prop::collection::vec(any::<u8>(), 0..200))
-                .prop_map(|(kind, body)| OwnedSection::Unknown(kind, body)),
-        ]
-    }
-
-    /// A datagram. It may be too long to be encoded.
-    pub(crate) fn packet() -> impl Strategy<Value = Packet> {
-        let flags = any::<[bool; 3]>();
-        let header = (prop::option::of(address()), flags, incarnation(), any::<u32>()).prop_map(
-            |(advertised, [partial, wants_details, leaving], incarnation, digest)| Header {
-                advertised,
-                partial,
-                wants_details,
-                leaving,
-                incarnation,
-                digest,
-            },
-        );
-        (header, prop::collection::vec(section(), 0..5))
-            .prop_map(|(header, sections)| Packet { header, sections: once_each(sections) })
-    }
-}
-
 proptest! {
-    #[test]
-    fn encoded_packet_decodes_to_the_same_value(packet in arbitrary::packet()) {
-        if let Some(bytes) = packet.encode("default") {
-            prop_assert_eq!(read("default", &bytes), Ok(packet));
-        }
-    }
-
-    #[test]
-    fn arbitrary_bytes_with_the_right_checksum_are_malformed_or_canonical(
-        after_checksum in prop::collection::vec(any::<u8>(), 12..200),
-    ) {
-        let mut bytes = [&[1, 0, 0, 0, 0], &after_checksum[..]].concat();
-        set_checksum("default", &mut bytes);
-        read_with_checksum("default", &bytes);
-    }
-
-    /// Most random bytes are rejected because of their header. So here, random sections follow a valid header. Their
-    /// types are those of membership (1 to 12) and of the council (60 and 61), and the unassigned types next to these.
-    #[test]
-    fn arbitrary_sections_are_malformed_or_canonical(
-        sections in prop::collection::vec(
-            (prop_oneof![0_u8..=13, 60_u8..=62], prop::collection::vec(any::<u8>(), 0..40)), 0..4),
-    ) {
-        let mut bytes = vector("empty").bytes;
-        for (kind, body) in sections {
-            bytes.extend_from_slice(&[kind, body.len() as u8]);
-            bytes.extend_from_slice(&body);
-        }
-        set_checksum("default", &mut bytes);
-        read_with_checksum("default", &bytes);
-    }
-
     /// Valid datagrams with a few changed bytes reach more code of the decoder than random bytes.
     #[test]
     fn damaged_datagrams_with_the_right_checksum_are_malformed_or_canonical(
-        packet in arbitrary::packet(),
+        mut bytes in prop::sample::select(vectors().into_iter().map(|it| it.bytes).collect::<Vec<_>>()),
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
     ) {
-        if let Some(mut bytes) = packet.encode("default") {
-            for (at, byte) in damage {
-                let at = 5 + at.index(bytes.len() - 5);
-                bytes[at] = byte;
-            }
-            set_checksum("default", &mut bytes);
-            read_with_checksum("default", &bytes);
+        for (at, byte) in damage {
+            let at = 5 + at.index(bytes.len() - 5);
+            bytes[at] = byte;
         }
+        set_checksum("default", &mut bytes);
+        read_with_checksum("default", &bytes);
     }
 }

@@ -1,7 +1,7 @@
 //! midge with a table for 8,192 members, as in the agent.
 
 use midge::limits::{BUCKETS, MTU_BYTES};
-use midge::wire::{self, Buckets, Builder, Header, Rumour, Section, Token, header, kind, probe};
+use midge::wire::{self, Buckets, Builder, Header, Rumour, Section, Token, header, kind};
 use midge::{Address, Config, Duration, Incarnation, Instant, Node, State};
 
 use super::{EPOCH, PORT, RUMOURS, TestNode, Work, octets};
@@ -110,7 +110,7 @@ impl Midge {
 
     fn ping(&self, round: u32) -> Vec<u8> {
         let number = Token(round.to_le_bytes());
-        self.datagram_of(|builder| probe::encode_number(builder, kind::PING, number))
+        self.datagram_of(|builder| builder.push_section(kind::PING, &number))
     }
 
     /// Returns the digests of the node's buckets. The node sends them when the digest of its peer differs. A peer that

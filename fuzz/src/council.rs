@@ -23,7 +23,7 @@ pub struct Inventor<'i, 'a> {
 
 impl Inventor<'_, '_> {
     pub fn section(&mut self) -> Section {
-        let token = self.input.bytes(4).try_into().unwrap_or_default();
+        let token = midge::wire::Token(self.input.bytes(4).try_into().unwrap_or_default());
         match self.input.byte() % 8 {
             0 | 1 => {
                 let state = self.state();

@@ -14,8 +14,6 @@ use crate::{CLUSTER, repair};
 
 /// The offset of the flags in the header.
 const FLAGS_AT: usize = 5;
-/// The flags that have a meaning.
-const KNOWN_FLAGS: u8 = 0b1_1111;
 
 /// Checks one input. If the decoder accepts the datagram, counts its sections in `accepted`.
 pub fn run(input: &[u8], accepted: &mut Tally) {
@@ -28,7 +26,7 @@ pub fn run(input: &[u8], accepted: &mut Tally) {
             accepted.add(&datagram);
             model::check_messages(&datagram);
             let packet = model::Packet::of(&datagram, &bytes);
-            bytes[FLAGS_AT] &= KNOWN_FLAGS;
+            bytes[FLAGS_AT] = model::known_flags(bytes[FLAGS_AT]);
             repair(&mut bytes);
             assert_eq!(packet.encode(CLUSTER), Some(bytes), "{packet:?}");
         }

@@ -7,7 +7,7 @@ pub mod node;
 pub mod sealed;
 pub mod tally;
 
-use midge::wire::{Builder, header};
+use midge::wire::header;
 
 /// The name of the cluster that all datagrams of the fuzz targets belong to.
 pub const CLUSTER: &str = "fuzz";
@@ -21,12 +21,8 @@ pub fn repair(bytes: &mut [u8]) {
     if bytes.len() < FRONT_BYTES || bytes.len() > midge::limits::MTU_BYTES {
         return;
     }
-    let mut space = [0; midge::limits::MTU_BYTES];
-    let mut builder = Builder::new(&mut space);
     bytes[0] = midge::wire::VERSION;
-    assert!(builder.put_bytes(bytes), "it fits a datagram");
-    header::write_checksum(CLUSTER, &mut builder);
-    bytes.copy_from_slice(builder.bytes());
+    header::set_checksum(CLUSTER, bytes);
 }
 
 /// Reads numbers from the input of a fuzz target. After the end of the input, each number is 0.

@@ -1,6 +1,6 @@
 //! Counts sections by type.
 
-use midge::wire::{Datagram, Section, kind};
+use midge::wire::{Datagram, kind};
 use midge::{council, lock, message};
 
 /// All types of sections, with their names.
@@ -62,13 +62,11 @@ impl Tally {
     /// Counts the well-formed sections of a datagram. Sections of membership are not checked here, because a
     /// [`Datagram`] has no malformed ones.
     pub fn add(&mut self, datagram: &Datagram<'_>) {
-        for section in datagram.sections() {
-            let is_valid = match section {
-                Section::Unknown(kind, _) => datagram.part_section(kind).is_some_and(|it| {
-                    council::Section::decode(&it).is_some() || lock::Section::decode(&it).is_some() || message::Section::decode(&it).is_some()
-                }),
-                _ => true,
-            };
+        for section in datagram.sections().of_part(0..=u8::MAX) {
+            let is_valid = kind::MEMBERSHIP.contains(&section.kind())
+                || council::Section::decode(&section).is_some()
+                || lock::Section::decode(&section).is_some()
+                || message::Section::decode(&section).is_some();
             if is_valid {
                 self.add_one(section.kind());
             }

@@ -3,7 +3,6 @@
 use super::claim::Claim;
 use super::kernel::Kernel;
 use super::lease::Now;
-use super::members::condition_of;
 use super::message::Mood;
 use super::rules::Rule;
 use crate::address::Address;
@@ -81,7 +80,7 @@ impl Departure {
         (self.mood, self.tick_at) = (mood, now);
         self.deadline = now + LIMIT + kernel.constants().promise();
         // Each datagram has the mood in its header.
-        swim.set_condition(condition_of(mood));
+        swim.set_mood(mood);
         // A member without a vote leaves at once, and its goodbyes would use up the gossip about that.
         if mood == Mood::Leaves && !kernel.record().has_vote() {
             return;

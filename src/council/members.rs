@@ -1,12 +1,12 @@
 //! What the policy reads from membership.
 
 use super::configuration::Voter;
-use super::message::{Mood, Standing};
+use super::message::Standing;
 use crate::address::Address;
 use crate::member::{Member, State, Swim};
 use crate::names::tag;
 use crate::time::Duration;
-use crate::wire::{Condition, crc_32c};
+use crate::wire::crc_32c;
 
 /// The tag that shows that a job for the leader waits or runs on a node: see [`Standing::Job`].
 pub const JOB_TAG: &str = "leader-job=yes";
@@ -37,14 +37,6 @@ pub(super) fn standing(member: &Member<'_>) -> Standing {
 /// A number for the tag `zone`. All members without the tag are in one zone.
 pub(super) fn zone(member: &Member<'_>) -> u32 {
     crc_32c(tag(member.tags, "zone").unwrap_or_default().as_bytes())
-}
-
-pub(super) const fn condition_of(mood: Mood) -> Condition {
-    match mood {
-        Mood::Stays => Condition::NONE,
-        Mood::Stops => Condition::STOPS,
-        Mood::Leaves => Condition::LEAVES,
-    }
 }
 
 /// What the policy asks membership.

@@ -6,6 +6,7 @@ use super::constants::PROMISE_MS_MAX;
 use super::record::State;
 use super::term::{CouncilId, NOBODY, Term, Version};
 use crate::time::Duration;
+pub use crate::wire::Mood;
 
 /// A message of rules 1 to 6.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -124,18 +125,6 @@ impl Report {
     pub(super) fn is_willing(&self) -> bool {
         self.is_able && self.mood == Mood::Stays
     }
-}
-
-/// Whether a node is about to exit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Mood {
-    /// It is not.
-    #[default]
-    Stays,
-    /// It is expected to return with its record.
-    Stops,
-    /// It goes for good.
-    Leaves,
 }
 
 /// How much a node has to do as the leader. Later ones are better.

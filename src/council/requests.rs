@@ -46,7 +46,7 @@ impl LeaderRequest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ask {
     /// The answer repeats it.
-    pub token: [u8; 4],
+    pub token: Token,
     /// The newest version that the sender knows.
     pub version: Version,
     /// The request.
@@ -57,7 +57,7 @@ pub struct Ask {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Answered {
     /// That of the request.
-    pub token: [u8; 4],
+    pub token: Token,
     /// `Ok` = the leader has confirmed, has begun the transfer, or has committed the change.
     pub outcome: Result<(), ChangeError>,
     /// The leader's term.
@@ -96,7 +96,7 @@ struct Open {
 #[derive(Clone, Copy, Debug)]
 struct Served {
     to: Address,
-    token: [u8; 4],
+    token: Token,
     outcome: Result<(), ChangeError>,
     /// The term in which it was made.
     term: Term,
@@ -177,7 +177,7 @@ impl Requests {
             {
                 // Only the answer was lost. Another copy would begin another transfer.
                 let constants = *kernel.constants();
-                let token = open.token.0;
+                let token = open.token;
                 open.finish(
                     Answered { token, outcome: Ok(()), term: first.term, constants },
                     first.address,
@@ -188,14 +188,14 @@ impl Requests {
             let version = kernel.record().state.version;
             return Some((
                 leader.address,
-                Ask { token: open.token.0, version, request: open.request },
+                Ask { token: open.token, version, request: open.request },
             ));
         }
         None
     }
 
     pub(super) fn handle_answer(&mut self, from: Address, answer: Answered) {
-        let is_meant = |it: &&mut Open| it.token.0 == answer.token && !it.is_done;
+        let is_meant = |it: &&mut Open| it.token == answer.token && !it.is_done;
         match (self.open.iter_mut().find(is_meant), answer.outcome) {
             (Some(open), Err(ChangeError::Busy | ChangeError::NotReady)) => {
                 open.answer = Some((answer, from));

@@ -19,7 +19,7 @@ use crate::reject::Reject;
 use crate::seal::{Seal, Sealing};
 use crate::time::Duration;
 use crate::wire::{
-    Challenge, Condition, Details, Form, Header, Hello, LONG_DETAILS_PROTOCOL, LongDetails,
+    Challenge, Mood, Details, Form, Header, Hello, Outgoing, LongDetails,
     Refusal, Refused, Token,
 };
 
@@ -113,14 +113,15 @@ impl<const N: usize> Swim<N> {
         self.queue_reply(to, u16::MAX, Some(form), Reply::Hello { echo: Some(echo) });
     }
 
-    pub(super) fn encode_own_details(
+    /// Appends the details of this node: in a hello with this token and this echo, or else alone.
+    pub(super) fn encode_details(
         &self,
-        encode: impl FnOnce(Details<'_>, &LongDetails<'_>) -> bool,
-    ) -> bool {
+        out: &mut Outgoing<'_>,
+        hello: Option<(Token, Option<Token>)>,
+    ) {
         let own = self.own_row();
         let Member { name, tags, .. } = self.view(Slot::OWN, own);
-        let (first_tags, long) = LongDetails::split(name, tags);
-        let has_long = own.protocol_high >= LONG_DETAILS_PROTOCOL;
+        let (tags, long) = LongDetails::split(name, tags);
         let details = Details {
             life: self.setup.life,
             id: own.id,
@@ -128,10 +129,15 @@ impl<const N: usize> Swim<N> {
             protocol_high: own.protocol_high,
             period_ms: self.setup.period.as_millis() as u32,
             name: &short_name(name),
-            tags: first_tags,
+            tags,
+            long: long.if_needed(),
             later: &[],
         };
-        encode(details, if has_long { &long } else { &LongDetails::NONE })
+        let uptime_s = (self.setup.uptime(self.now).as_millis() / 1_000) as u32;
+        match hello {
+            Some((token, echo)) => Hello { token, echo, uptime_s, details }.encode(&mut out.builder),
+            None => details.encode(&mut out.builder),
+        };
     }
 
     /// Returns the sender's row; `None` if the sender is not verified, or is unknown and leaving.
@@ -301,9 +307,7 @@ impl<const N: usize> Swim<N> {
         if self.row(slot).incarnation != header.incarnation {
             return;
         }
-        let long = details.long();
-        let name = if long.name.is_empty() { details.name } else { long.name };
-        let tags = [details.tags, long.tags];
+        let (name, tags) = details.texts();
         let has_texts = self.table.has_texts(slot, name, tags);
         let row = self.row_mut(slot);
         // If the table had no room for all tags, the stored texts differ from the details although nothing has changed.
@@ -312,7 +316,7 @@ impl<const N: usize> Swim<N> {
         let is_news = !row.flags.has(Flags::DETAILS_KNOWN) || row.id != details.id;
         row.flags.set(Flags::DETAILS_KNOWN);
         if row.life.replace(details.life) != Some(details.life) {
-            row.condition = Condition::NONE;
+            row.mood = Mood::Stays;
         }
         row.id = details.id;
         let address = row.address;

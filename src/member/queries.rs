@@ -128,7 +128,7 @@ impl<const N: usize> Swim<N> {
 
     /// Whether a member has said that it stops or leaves.
     pub(crate) fn is_going(&self, address: Address) -> bool {
-        self.row_at(address).is_some_and(|row| row.condition.is_going())
+        self.row_at(address).is_some_and(|row| !row.mood.stays())
     }
 
     /// Whether a member is known not to speak this protocol.

@@ -9,9 +9,10 @@ use super::swim::Swim;
 use crate::address::Address;
 use crate::event::Event;
 use crate::reject::Reject;
+use crate::seal::{Received, is_sealed};
 use crate::time::Instant;
 use crate::wire::{
-    Datagram, Form, Header, Hello, Received, Rumour, Section, Sections, is_sealed, kind,
+    Datagram, Form, Header, Hello, Rumour, Section, Sections, kind,
 };
 
 /// The cost of a request for a page of the member table. All requests of a member together may cost at most
@@ -309,8 +310,8 @@ impl<const N: usize> Swim<N> {
             self.receive_section(slot, sender.address, header, &section);
         }
         // A goodbye holds for the rest of the member's life: an earlier datagram may arrive after it.
-        if datagram.condition.is_going() && header.incarnation >= self.row(slot).incarnation {
-            self.row_mut(slot).condition = datagram.condition;
+        if !header.mood.stays() && header.incarnation >= self.row(slot).incarnation {
+            self.row_mut(slot).mood = header.mood;
         }
         // `receive_hello` has already answered a hello that wants details.
         let wants_details = header.wants_details && sender.hello.is_none();
@@ -383,8 +384,8 @@ impl<const N: usize> Swim<N> {
             }
             Section::Refused(refused) => self.receive_refusal(from, refused),
             // Other parts of the core handle these sections.
-            Section::Unknown(kind, _) if kind::is_assigned(*kind) => {}
-            Section::Unknown(..) => {
+            Section::Unknown(kind) if kind::is_assigned(*kind) => {}
+            Section::Unknown(_) => {
                 self.stats.unknown_sections = self.stats.unknown_sections.wrapping_add(1);
             }
         }

@@ -14,7 +14,7 @@ use crate::limits::NAME_BYTES;
 use crate::names::has_room_for_own_texts;
 use crate::reject::Reject;
 use crate::time::{Duration, Instant};
-use crate::wire::Condition;
+use crate::wire::Mood;
 
 /// A joining node reports `Event::NoAnswer` after this time without an answer.
 const NO_ANSWER_AFTER: Duration = Duration::from_secs(10);
@@ -143,8 +143,8 @@ impl<const N: usize> Swim<N> {
     }
 
     /// Sets what each datagram says about the end of this node.
-    pub(crate) fn set_condition(&mut self, condition: Condition) {
-        self.row_mut(Slot::OWN).condition = condition;
+    pub(crate) fn set_mood(&mut self, mood: Mood) {
+        self.row_mut(Slot::OWN).mood = mood;
     }
 
     pub(crate) fn set_id(&mut self, now: Instant, id: u64) {

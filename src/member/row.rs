@@ -7,7 +7,7 @@ use crate::address::Address;
 use crate::limits::CONFIRMATIONS;
 use crate::seal::Session;
 use crate::time::Instant;
-use crate::wire::{Condition, Token};
+use crate::wire::{Mood, Token};
 
 /// The place of a row in the table. When the row is removed, another one may get this place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -150,7 +150,7 @@ pub(crate) struct Row {
     pub(crate) state: State,
     pub(crate) flags: Flags,
     /// What the last datagram of the member has said.
-    pub(crate) condition: Condition,
+    pub(crate) mood: Mood,
     pub(crate) incarnation: Incarnation,
     /// The last change of state. For a suspect, the start of its time to refute.
     pub(crate) since: Instant,
@@ -187,7 +187,7 @@ pub(crate) struct Row {
     pub(crate) session: Session,
     pub(crate) rtt_us: u32,
     /// The number of the member's life (one run of that node). `None` until this node has the details of this life.
-    pub(crate) life: Option<[u8; 4]>,
+    pub(crate) life: Option<Token>,
     pub(crate) id: u64,
     /// The lowest and the highest protocol of the member; 0 = not known yet, which counts as protocol 1.
     pub(crate) protocol_low: u8,
@@ -215,7 +215,7 @@ impl Row {
         address: Address::NONE,
         state: State::Alive,
         flags: Flags(0),
-        condition: Condition::NONE,
+        mood: Mood::Stays,
         incarnation: Incarnation::ZERO,
         since: Instant::ZERO,
         deadline: Instant::ZERO,

@@ -15,9 +15,9 @@ use crate::address::Address;
 use crate::event::Event;
 use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
-use crate::seal::{Keyring, SESSION_BYTES, Sealer, Sealing, Session, Stamp, is_introduction};
+use crate::seal::{Keyring, SESSION_BYTES, Sealer, Sealing, Session, Stamp, Received, is_introduction, is_sealed};
 use crate::time::{Duration, Instant};
-use crate::wire::{Form, Outgoing, Received, Token, is_sealed};
+use crate::wire::{Form, Outgoing, Token};
 
 /// A node that sends only plain datagrams for this many periods counts as one without a key.
 const PERIODS_WITHOUT_A_KEY: u32 = 2;

@@ -20,7 +20,8 @@ use super::view::Stats;
 use crate::address::Address;
 use crate::config::{Config, ConfigError};
 use crate::time::Instant;
-use crate::wire::{Envelope, Token};
+use crate::seal::Envelope;
+use crate::wire::Token;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
@@ -109,7 +110,7 @@ impl<const N: usize> Swim<N> {
         // number. This does no harm, because both values only spread the datagrams of the nodes over time.
         self.joining.hello_credit = self.random.rng.clone().below(ONE_HELLO);
         self.joining.delay = DELAY_FIRST;
-        let Token(life) = self.random.draw_token();
+        let life = self.random.draw_token();
         self.setup = Setup::new(config, life, now);
         self.envelope.set_cluster(config.cluster);
         self.introductions.may_repeat_incarnation = self.setup.epoch == 0;

@@ -19,7 +19,7 @@ use crate::rng::{Rng, mix};
 use crate::seal::Session;
 use crate::siphash::{last_word, siphash_1_3};
 use crate::time::Instant;
-use crate::wire::Condition;
+use crate::wire::Mood;
 
 /// The small fields are at the start, because shorter instructions can reach them there.
 #[derive(Debug)]
@@ -402,7 +402,7 @@ impl<const N: usize> Table<N> {
             row.source_hash = 0;
             row.session = Session::NONE;
             if slot != Slot::OWN {
-                row.condition = Condition::NONE;
+                row.mood = Mood::Stays;
                 (row.protocol_low, row.protocol_high) = (0, 0);
             }
         }

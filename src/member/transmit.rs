@@ -13,8 +13,8 @@ use crate::limits::{GOSSIP_TICKS_PER_PERIOD, MTU_BYTES};
 use crate::seal::Sealing;
 use crate::time::Instant;
 use crate::wire::{
-    Buckets, Builder, Challenge, Form, Header, Hello, Outgoing, Page, PageRequest, PingReq, Rumour,
-    Token, Transmit, kind, probe,
+    Buckets, Builder, Challenge, Form, Header, Outgoing, Page, PageRequest, PingReq, Rumour,
+    Token, Transmit, kind,
 };
 
 /// Room for the largest rumour: its flags, the IPv6 address of the member, the incarnation, and the IPv6 address of the
@@ -131,8 +131,9 @@ impl<const N: usize> Swim<N> {
             leaving: self.is_leaving(),
             incarnation: own.incarnation,
             digest: self.table.digest(),
+            mood: own.mood,
         };
-        out.start(to, &header, own.condition);
+        out.start(to, &header);
     }
 
     /// Whether a datagram to this member should ask for the member's details. Use this only for datagrams that a timer
@@ -203,7 +204,7 @@ impl<const N: usize> Swim<N> {
             self.probing.probe.sent = Some(self.now);
         }
         self.start(out, &self.probing.probe.target, false, self.lacks_details(slot));
-        probe::encode_number(&mut out.builder, kind::PING, self.probing.probe.number);
+        out.builder.push_section(kind::PING, &self.probing.probe.number);
         self.encode_rumours(out, slot, true);
         true
     }
@@ -232,10 +233,10 @@ impl<const N: usize> Swim<N> {
         let row = self.row(slot);
         self.start(out, &row.address, false, flags.has(Flags::REQUEST_DETAILS));
         if flags.has(Flags::SEND_ACK) {
-            probe::encode_number(&mut out.builder, kind::ACK, row.ack);
+            out.builder.push_section(kind::ACK, &row.ack);
         }
         if flags.has(Flags::SEND_DETAILS) {
-            self.encode_own_details(|details, long| details.encode_long(long, &mut out.builder));
+            self.encode_details(out, None);
         }
         // If this datagram only tells the member its own state, the member may be dead. Then it gets no news: each
         // rumour is sent only a limited number of times, and should reach live members.
@@ -246,7 +247,7 @@ impl<const N: usize> Swim<N> {
     fn encode_relay(&mut self, out: &mut Outgoing<'_>) -> bool {
         let Some((to, kind, number)) = self.relays.next_queued() else { return false };
         self.start(out, &to, false, false);
-        probe::encode_number(&mut out.builder, kind, number);
+        out.builder.push_section(kind, &number);
         if let Some(slot) = self.find(&to) {
             self.encode_rumours(out, slot, true);
         }
@@ -308,7 +309,7 @@ impl<const N: usize> Swim<N> {
                 Reply::Refused { refused, ack } => {
                     self.start(out, &to, false, false);
                     if let Some(number) = ack {
-                        probe::encode_number(&mut out.builder, kind::ACK, number);
+                        out.builder.push_section(kind::ACK, &number);
                     }
                     refused.encode(&mut out.builder);
                 }
@@ -343,13 +344,9 @@ impl<const N: usize> Swim<N> {
         // With an echo, this hello answers a challenge. If this node has no row for the challenger, it asks for a hello
         // in return.
         self.start(out, to, true, echo.is_some() && self.find(to).is_none());
-        let uptime_s = self.setup.uptime(self.now).as_millis() / 1_000;
-        let uptime_s = uptime_s.min(u64::from(u32::MAX)) as u32;
-        self.encode_own_details(|details, long| {
-            Hello { token, echo, uptime_s, details }.encode_long(long, &mut out.builder)
-        });
+        self.encode_details(out, Some((token, echo)));
         if let Some(number) = self.pending_ping(to).or_else(|| self.relays.pending(to)) {
-            probe::encode_number(&mut out.builder, kind::PING, number);
+            out.builder.push_section(kind::PING, &number);
         }
         // The echo verifies this node, so the receiver also accepts the rumours in this datagram.
         if let Some(slot) = self.find(to).filter(|_| echo.is_some()) {

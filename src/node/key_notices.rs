@@ -51,7 +51,7 @@ impl<const N: usize> Node<N> {
         bytes: &[u8],
         why: Reject,
     ) {
-        let is_sealed = crate::wire::is_sealed(bytes);
+        let is_sealed = crate::seal::is_sealed(bytes);
         let is_about_key = match why {
             Reject::Checksum => is_sealed,
             Reject::Version => is_sealed || bytes.first() == Some(&crate::wire::VERSION),

@@ -31,7 +31,8 @@ use crate::member::{FromMember, Receiver, Swim, receive};
 use crate::reject::Reject;
 use crate::time::{Instant, TimeWindow};
 pub use crate::wire::Transmit;
-use crate::wire::{Received, kind};
+use crate::wire::kind;
+use crate::seal::Received;
 
 /// One node of a cluster. A driver hands in datagrams and time, and takes out datagrams, events and deadlines.
 ///

@@ -2,13 +2,21 @@
 
 use core::fmt;
 
+use zeroize::Zeroize;
+
 use super::cipher::{Cipher, KEY_BYTES, NONCE_BYTES};
 
 /// The secret key of a cluster: 32 bytes from the operating system's random generator.
 ///
-/// `Debug` does not print these bytes.
-#[derive(Clone, Copy)]
+/// `Debug` does not print these bytes, and a dropped key is wiped.
+#[derive(Clone)]
 pub struct Key([u8; KEY_BYTES]);
+
+impl Drop for Key {
+    fn drop(&mut self) {
+        self.0.zeroize();
+    }
+}
 
 impl Key {
     /// A key with these bytes.

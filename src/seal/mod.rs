@@ -2,6 +2,7 @@
 //!
 //! - [`cipher`]: the encryption, XChaCha20-Poly1305
 //! - `key`, `keyring`: the keys of a node, and their fingerprints
+//! - `envelope`: seals a datagram, or gives it a checksum
 //! - `sealer`: encrypts and decrypts datagrams
 //! - `session`: detects datagrams that an attacker has recorded and sends again
 //!
@@ -9,6 +10,7 @@
 //! the program uses [`XChaCha20Poly1305`].
 
 pub mod cipher;
+mod envelope;
 mod key;
 mod keyring;
 mod sealer;
@@ -18,9 +20,10 @@ mod stamp;
 mod tests;
 
 pub use cipher::{Cipher, XChaCha20Poly1305};
+pub(crate) use envelope::{Envelope, Received, is_sealed};
 pub use key::{Fingerprint, Key};
 pub use keyring::{Keyring, KeyringError, Sealing};
-pub(crate) use sealer::{OVERHEAD_BYTES, Seal, Sealer, is_introduction};
+pub(crate) use sealer::{Seal, Sealer, is_introduction};
 pub use sealer::{SESSION_BYTES, VERSION_SEALED};
 pub(crate) use session::Session;
 pub(crate) use stamp::Stamp;

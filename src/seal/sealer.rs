@@ -9,7 +9,7 @@ use super::key::{Purpose, derive};
 use super::keyring::{Keyring, Sealing};
 use crate::address::Address;
 use crate::limits::{CLUSTER_NAME_BYTES, MTU_BYTES};
-use crate::wire::VERSION;
+use crate::wire::header::{FRONT_BYTES, VERSION};
 
 /// The first byte of a sealed datagram.
 pub const VERSION_SEALED: u8 = VERSION | 0x80;
@@ -21,11 +21,8 @@ const COUNTER_BYTES: usize = 4;
 const NONCE_AT: usize = 2;
 const TEXT_AT: usize = NONCE_AT + SESSION_BYTES + COUNTER_BYTES;
 
-/// In a plain datagram, the text to encrypt begins here, behind the version and the checksum.
-const PLAIN_TEXT_AT: usize = 5;
-
 /// How much longer a sealed datagram is than a plain one, in bytes.
-pub(crate) const OVERHEAD_BYTES: usize = TEXT_AT + TAG_BYTES - PLAIN_TEXT_AT;
+pub(crate) const OVERHEAD_BYTES: usize = TEXT_AT + TAG_BYTES - FRONT_BYTES;
 
 /// This bit of the second byte, the key byte, marks an introduction: a datagram with a hello, a challenge or a refusal.
 /// The receiver may advertise another address than the one to which the sender sends the introduction. So the
@@ -114,11 +111,11 @@ impl Sealer {
         let (fingerprint, key) = self.keyring.key_at(key_offset);
         let marker = if to.is_none() { INTRODUCTION } else { 0 };
         let key_byte = fingerprint.id() | marker;
-        let end = TEXT_AT + len - PLAIN_TEXT_AT;
+        let end = TEXT_AT + len - FRONT_BYTES;
         debug_assert!(end + TAG_BYTES <= buffer.len(), "the builder has reserved the room");
         // `copy_within` would add 1.5 kB to firmware.
-        for at in (PLAIN_TEXT_AT..len).rev() {
-            buffer[TEXT_AT - PLAIN_TEXT_AT + at] = buffer[at];
+        for at in (FRONT_BYTES..len).rev() {
+            buffer[TEXT_AT - FRONT_BYTES + at] = buffer[at];
         }
         buffer[0] = VERSION_SEALED;
         buffer[1] = key_byte;
@@ -188,8 +185,8 @@ fn open(
     let associated = associated(*key_byte, cluster, (!is_introduction).then_some(own));
     let mut nonce = [0; NONCE_BYTES];
     nonce[..sent_nonce.len()].copy_from_slice(sent_nonce);
-    let len = PLAIN_TEXT_AT + sealed.len();
-    let opened = text.get_mut(PLAIN_TEXT_AT..len)?;
+    let len = FRONT_BYTES + sealed.len();
+    let opened = text.get_mut(FRONT_BYTES..len)?;
     opened.copy_from_slice(sealed);
     let (_, key) = keyring.key_at(key_offset);
     if !keyring.cipher().decrypt(key.bytes(), &nonce, &associated, opened, tag) {

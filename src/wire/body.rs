@@ -121,8 +121,8 @@ pub(super) fn serialize_rest<S: Serializer>(
     tuple.end()
 }
 
-/// For `#[serde(with = …)]`: a random number, such as an id. It has all its bytes, in little-endian order. People see
-/// it in hexadecimal digits.
+/// For `#[serde(with = …)]`: a number with all its bytes, in little-endian order. One of more than 16 bits is an id or a
+/// hash, which people see in hexadecimal digits.
 pub(crate) mod fixed {
     use core::fmt::LowerHex;
 
@@ -132,13 +132,14 @@ pub(crate) mod fixed {
 
     pub(crate) fn serialize<T, S>(number: &T, serializer: S) -> Result<S::Ok, S::Error>
     where
-        T: Copy + LowerHex,
+        T: Copy + LowerHex + Serialize,
         LE<T>: Serialize,
         S: Serializer,
     {
-        if serializer.is_human_readable() {
-            return serializer.collect_str(&format_args!("{number:00$x}", 2 * size_of::<T>()));
+        match (serializer.is_human_readable(), size_of::<T>()) {
+            (false, _) => postcard::fixint::le::serialize(number, serializer),
+            (true, ..=2) => number.serialize(serializer),
+            (true, bytes) => serializer.collect_str(&format_args!("{number:00$x}", 2 * bytes)),
         }
-        postcard::fixint::le::serialize(number, serializer)
     }
 }

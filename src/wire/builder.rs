@@ -146,12 +146,12 @@ impl<'a> Builder<'a> {
         true
     }
 
-    pub(super) fn write(&mut self, value: &(impl Serialize + ?Sized)) {
+    fn write(&mut self, value: &(impl Serialize + ?Sized)) {
         // Writing a byte never fails, and no type of the core has errors of its own.
         let _ = postcard::serialize_with_flavor(value, self);
     }
 
-    pub(super) fn keep_if_it_fits(&mut self, start: usize) -> bool {
+    fn keep_if_it_fits(&mut self, start: usize) -> bool {
         let fits = self.used <= self.end;
         if !fits {
             self.used = start;

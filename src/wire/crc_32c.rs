@@ -27,40 +27,16 @@ const fn table() -> [u32; 256] {
 /// Returns the CRC-32C of some bytes.
 #[must_use]
 pub fn crc_32c(bytes: &[u8]) -> u32 {
-    let mut crc = Crc32c::NEW;
-    crc.update(bytes);
-    crc.value()
+    crc_32c_of_parts(&[bytes])
 }
 
-/// A CRC-32C that is computed in several steps.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Crc32c(u32);
-
-impl Crc32c {
-    /// The first value of a field, until its owner starts a CRC. All bytes of [`Swim::EMPTY`](crate::Swim::EMPTY) have
-    /// to be zero, also those of this field.
-    pub(super) const ZERO: Self = Self(0);
-    /// The CRC before the first byte.
-    pub(super) const NEW: Self = Self(u32::MAX);
-
-    #[inline(never)]
-    pub(super) fn update(&mut self, bytes: &[u8]) {
-        // One XOR for four bytes takes fewer instructions than one for each byte.
-        let (words, rest) = bytes.as_chunks::<4>();
-        let add_word =
-            |crc, word: &[u8; 4]| divide(divide(divide(divide(crc ^ u32::from_le_bytes(*word)))));
-        let crc = words.iter().fold(self.0, add_word);
-        self.0 = rest.iter().fold(crc, |crc, byte| divide(crc ^ u32::from(*byte)));
+/// The CRC-32C of these bytes, one part after the other.
+pub(super) fn crc_32c_of_parts(parts: &[&[u8]]) -> u32 {
+    let mut crc = u32::MAX;
+    for part in parts {
+        for byte in *part {
+            crc = crc >> 8 ^ TABLE[usize::from(crc as u8 ^ byte)];
+        }
     }
-
-    pub(super) const fn value(&self) -> u32 {
-        !self.0
-    }
-}
-
-/// Continues the division by the polynomial with the next 8 bits, which are the lowest byte of `crc`.
-#[inline]
-fn divide(crc: u32) -> u32 {
-    let [low, ..] = crc.to_le_bytes();
-    (crc >> 8) ^ TABLE[usize::from(low)]
+    !crc
 }

@@ -27,9 +27,9 @@ pub const PAGE: u8 = 10;
 pub const BUCKETS: u8 = 11;
 /// The answer to a refused [`HELLO`].
 pub const REFUSED: u8 = 12;
-// The types 32 to 53 were those of an earlier council and its locks, which agents of version 0.1 still send.
+// The types 32 to 53 are taken: version 0.1 uses them for its council and its locks.
 
-/// Locks: the requests of a node to the leader, a [section](crate::lock::Section) that it has to answer.
+/// Locks: the requests of a node to the leader, a section that it has to answer.
 pub const LOCK_REQUEST: u8 = 54;
 /// Locks: any other section.
 pub const LOCK_NOTE: u8 = 55;
@@ -43,7 +43,7 @@ pub const MESSAGE_CHUNK: u8 = 58;
 /// Messages: says which chunks have arrived, or refuses a request.
 pub const MESSAGE_ACK: u8 = 59;
 
-/// Council: a [section](crate::council::Section) that the receiver has to answer.
+/// Council: a section that the receiver has to answer.
 pub const COUNCIL_REQUEST: u8 = 60;
 /// Council: any other section.
 pub const COUNCIL_NOTE: u8 = 61;
@@ -57,6 +57,13 @@ pub const LOCKS: RangeInclusive<u8> = LOCK_REQUEST..=LOCK_NOTE;
 /// The section types of messages.
 pub const MESSAGES: RangeInclusive<u8> = MESSAGE_CONNECT..=MESSAGE_ACK;
 
+/// Section types from this one on belong to other parts than membership.
+pub(super) const OTHER_PARTS: u8 = 32;
+
+/// The section types that ask for an answer, and are no answer themselves, as bits.
+pub(super) const REQUESTS: u64 =
+    bit_of(PING) | bit_of(COUNCIL_REQUEST) | bit_of(LOCK_REQUEST) | bit_of(MESSAGE_CONNECT);
+
 /// Whether this version of midge knows the section type.
 #[must_use]
 pub const fn is_assigned(kind: u8) -> bool {
@@ -69,6 +76,15 @@ pub const fn is_assigned(kind: u8) -> bool {
         at += 1;
     }
     false
+}
+
+/// The name of a section type in `docs/wire.md`.
+#[must_use]
+pub fn name(kind: u8) -> Option<&'static str> {
+    const NAMES: &str = "ping ack ping-req nack rumours details hello challenge page-request page buckets refused \
+        lock-request lock-note message-connect message-accept message-chunk message-ack council-request council-note";
+    let assigned = (0..=u8::MAX).filter(|it| is_assigned(*it));
+    assigned.zip(NAMES.split(' ')).find(|(it, _)| *it == kind).map(|(_, name)| name)
 }
 
 /// Returns the bit of `kind` in a set of section types. Such a set is a `u64` with one bit for each type from 0 to 63.

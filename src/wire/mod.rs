@@ -1,24 +1,20 @@
 //! The wire format: encodes and decodes datagrams. `docs/wire.md` is the specification.
 //!
-//! A datagram has a [`header`], and then any number of sections. This module decodes the sections about membership. The
-//! council, the locks and the messages decode their own sections.
+//! A datagram has a [`header`], and then any number of sections. Their bodies are serde types, which postcard encodes.
+//! This module has the types of membership. The council, the locks and the messages have their own.
 //!
-//! Any datagram may come from an attacker. So `envelope` checks the header and all sections about membership before the
-//! node uses any of them. Each value has only one valid encoding: for example, a varint must be as short as possible.
+//! Any datagram may come from an attacker. So [`read`] checks the header and all sections of membership before the node
+//! uses any of them.
 
 mod body;
 mod builder;
-pub mod codec;
 mod crc_32c;
-pub(crate) mod envelope;
+mod datagram;
+mod details;
+mod fields;
 pub mod header;
-pub mod introduction;
 pub mod key_notice;
 pub mod kind;
-pub mod probe;
-mod read;
-pub mod reconcile;
-pub mod rumour;
 mod section;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -26,17 +22,12 @@ pub(crate) mod tests;
 pub(crate) use body::fixed;
 pub use body::{Items, decode, take};
 pub use builder::Builder;
-pub use codec::{Flaw, Token};
 pub use crc_32c::crc_32c;
-pub use envelope::{Datagram, Malformed, Transmit};
-pub(crate) use envelope::{Envelope, Form, Outgoing, Received, is_sealed};
-pub(crate) use header::Condition;
-pub use header::{Header, VERSION};
-pub use introduction::{
-    Challenge, Details, Hello, LONG_DETAILS_PROTOCOL, LongDetails, PROTOCOL, Refusal, Refused,
+pub use datagram::{Datagram, Flaw, Malformed, PartSection, Sections, Transmit, open, read};
+pub(crate) use datagram::{Form, Outgoing, check, check_length};
+pub use details::{Details, Hello, LongDetails, PROTOCOL, short_name, shortened};
+pub use fields::Token;
+pub use header::{Header, Mood, VERSION};
+pub use section::{
+    Buckets, Challenge, Page, PageRequest, PingReq, Refusal, Refused, Rumour, Rumours, Section,
 };
-pub use probe::PingReq;
-pub use read::{open, read};
-pub use reconcile::{Buckets, Page, PageRequest};
-pub use rumour::{Rumour, Rumours};
-pub use section::{PartSection, Section, Sections};

@@ -4,7 +4,7 @@
 use midge::limits::{BUCKETS, MTU_BYTES};
 use midge::wire::{
     Buckets, Builder, Challenge, Datagram, Details, Header, Hello, Page, PageRequest, PartSection,
-    PingReq, Refused, Rumour, Section, Token, header, kind, probe,
+    PingReq, Refused, Rumour, Section, Token, header, kind,
 };
 use midge::{council, message};
 
@@ -18,23 +18,26 @@ pub(crate) struct OwnedDetails {
     pub period_ms: u32,
     pub name: String,
     pub tags: String,
-    /// The fields that protocols after 1 have added, not decoded.
+    /// The fields that follow the tags, encoded.
     pub later: Vec<u8>,
 }
 
 impl OwnedDetails {
     fn of(details: Details<'_>) -> Self {
-        let Details { life, id, protocol_low, protocol_high, period_ms, name, tags, later } =
-            details;
+        let Details { life: Token(life), id, protocol_low, protocol_high, period_ms, .. } = details;
+        let mut buffer = [0; MTU_BYTES];
+        let mut later = Builder::new(&mut buffer);
+        assert!(details.long.is_none_or(|long| later.push(&long)) && later.put_bytes(details.later));
         let protocol = (protocol_low, protocol_high);
-        let (name, tags, later) = (name.to_owned(), tags.to_owned(), later.to_owned());
+        let (name, tags, later) = (details.name.into(), details.tags.into(), later.bytes().into());
         Self { life, id, protocol, period_ms, name, tags, later }
     }
 
     fn borrow(&self) -> Details<'_> {
         let &Self { life, id, protocol: (protocol_low, protocol_high), period_ms, .. } = self;
         let (name, tags, later) = (&self.name, &self.tags, &self.later);
-        Details { life, id, protocol_low, protocol_high, period_ms, name, tags, later }
+        let (life, long) = (Token(life), None);
+        Details { life, id, protocol_low, protocol_high, period_ms, name, tags, long, later }
     }
 }
 
@@ -98,7 +101,7 @@ impl OwnedSection {
             }
             Section::Buckets(buckets) => Self::Buckets(buckets.digests().collect()),
             Section::Refused(refused) => Self::Refused(refused),
-            Section::Unknown(kind, _) => Self::of_council(&PartSection::new(kind, body))
+            Section::Unknown(kind) => Self::of_council(&PartSection::new(kind, body))
                 .unwrap_or_else(|| Self::Unknown(kind, body.to_vec())),
         }
     }
@@ -118,10 +121,10 @@ impl OwnedSection {
     /// Returns `false` if the datagram has no room for the section.
     fn encode(&self, builder: &mut Builder<'_>) -> bool {
         match self {
-            Self::Ping(number) => probe::encode_number(builder, kind::PING, Token(*number)),
-            Self::Ack(number) => probe::encode_number(builder, kind::ACK, Token(*number)),
+            Self::Ping(number) => builder.push_section(kind::PING, &Token(*number)),
+            Self::Ack(number) => builder.push_section(kind::ACK, &Token(*number)),
             Self::PingReq(request) => request.encode(builder),
-            Self::Nack(number) => probe::encode_number(builder, kind::NACK, Token(*number)),
+            Self::Nack(number) => builder.push_section(kind::NACK, &Token(*number)),
             Self::Rumours(rumours) => {
                 builder.section(kind::RUMOURS, |b| rumours.iter().all(|r| r.encode(b)))
             }
@@ -219,6 +222,11 @@ fn crc_32c(bytes: impl IntoIterator<Item = u8>) -> u32 {
             if crc & 1 == 1 { (crc >> 1) ^ 0x82f6_3b78 } else { crc >> 1 }
         })
     })
+}
+
+/// The flags of a header without those that the decoder ignores: 64, and 128 without 32.
+pub(crate) const fn known_flags(flags: u8) -> u8 {
+    flags & if flags & 32 == 0 { 31 } else { !64 }
 }
 
 /// Writes the right checksum into a datagram.

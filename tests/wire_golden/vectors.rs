@@ -1,7 +1,7 @@
 //! The golden vectors. `vectors.txt` has the bytes of datagrams, and this file has the value to which each one decodes.
 //! `malformed.txt` has datagrams that a decoder must refuse. Comments in both text files explain the bytes.
 
-use midge::wire::{Challenge, Header, PageRequest, PingReq, Refusal, Refused, Rumour, Token, kind};
+use midge::wire::{Challenge, Header, Mood, PageRequest, PingReq, Refusal, Refused, Rumour, Token, kind};
 use midge::{Address, Incarnation, State};
 
 use crate::council;
@@ -66,6 +66,7 @@ const HEADER: Header = Header {
     leaving: false,
     incarnation: Incarnation { epoch: EPOCH, refutation: 5 },
     digest: 0x0403_0201,
+    mood: Mood::Stays,
 };
 
 const A: Address = Address::v4([10, 0, 0, 1], 6434);
@@ -226,6 +227,7 @@ fn extreme_headers() -> [(&'static str, Header, [u8; 4]); 2] {
         leaving: true,
         incarnation: Incarnation { epoch: (1 << 42) - 1, refutation: (1 << 31) - 1 },
         digest: u32::MAX,
+        mood: Mood::Stays,
     };
     [("ping_all_flags", greatest, [0xff; 4]), ("ping_zero", Header::default(), [0; 4])]
 }

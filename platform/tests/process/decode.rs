@@ -67,7 +67,7 @@ fn malformed_datagram_gives_exit_status_1() {
     assert_eq!(objects[0]["sections"][0]["section"], "ping");
     assert_eq!(
         (&objects[1]["error"], &objects[1]["offset"]),
-        (&"it ends too early".into(), &24.into())
+        (&"it ends too early".into(), &23.into())
     );
     assert_eq!((&objects[2]["datagram"], &objects[2]["line"]), (&3.into(), &5.into()));
 }

@@ -3,6 +3,7 @@
 use crate::config::Config;
 use crate::limits::EPOCH_RUMOUR_END;
 use crate::time::{Duration, Instant};
+use crate::wire::Token;
 
 /// Only `Swim::init` changes these settings.
 #[derive(Debug)]
@@ -13,7 +14,7 @@ pub(crate) struct Setup {
     pub(crate) linger: Duration,
     pub(crate) lifeguard: bool,
     /// A random number for this life (this run) of the node. Another life at the same address has another number.
-    pub(crate) life: [u8; 4],
+    pub(crate) life: Token,
     /// The epoch from the configuration. The node's own row may have a later epoch, because a refutation can raise it.
     pub(crate) epoch: u64,
 }
@@ -24,11 +25,11 @@ impl Setup {
         period: Duration::ZERO,
         linger: Duration::ZERO,
         lifeguard: false,
-        life: [0; 4],
+        life: Token([0; 4]),
         epoch: 0,
     };
 
-    pub(crate) fn new(config: &Config<'_>, life: [u8; 4], now: Instant) -> Self {
+    pub(crate) fn new(config: &Config<'_>, life: Token, now: Instant) -> Self {
         Self {
             started: now,
             period: Duration::from_millis(u64::from(config.period_ms)),

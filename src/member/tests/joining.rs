@@ -4,7 +4,7 @@ use std::vec::Vec;
 
 use super::lone::{FIRST, LARGE, Lone, craft, details, hello, rumour, rumours, sections};
 use super::world::{N, World, address};
-use crate::wire::{Challenge, Header, Refusal, Refused, Section, Token, kind, open, probe};
+use crate::wire::{Challenge, Header, Refusal, Refused, Section, Token, kind, open};
 use crate::{Address, Duration, Event, Reject, State};
 
 #[test]
@@ -106,7 +106,7 @@ fn unverified_ping_is_challenged_at_its_source_address() {
     let victim = Address::v4([10, 99, 0, 1], 53);
     let header = Header { advertised: Some(victim), ..Header::default() };
     let bytes = craft(&header, |b| {
-        assert!(probe::encode_number(b, kind::PING, Token([9; 4])));
+        assert!(b.push_section(kind::PING, &Token([9; 4])));
     });
     assert_eq!(lone.receive(66, &bytes), Err(Reject::Unproven));
     let sent = lone.send();

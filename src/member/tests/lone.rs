@@ -35,14 +35,15 @@ pub(super) fn rumour(host: u8, incarnation: Incarnation, state: State) -> Rumour
 /// The details that a host sends about itself. After a restart, a host has another `life`.
 pub(super) fn details(life: u8) -> Details<'static> {
     Details {
-        life: [life; 4],
+        life: Token([life; 4]),
         id: 0,
         protocol_low: 1,
         protocol_high: 1,
         period_ms: 1_000,
         name: "x",
         tags: "",
-        later: &[],
+        long: None,
+later: &[],
     }
 }
 

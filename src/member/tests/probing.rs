@@ -9,7 +9,7 @@ use crate::limits::{ACCUSATIONS_PER_PERIOD, HELPERS};
 use crate::member::State;
 use crate::member::state::probing::Stage;
 use crate::member::timers::Timer;
-use crate::wire::{Challenge, Header, Rumour, Section, Token, kind, probe};
+use crate::wire::{Challenge, Header, Rumour, Section, Token, kind};
 use crate::{Address, Duration};
 
 /// Returns the receiver and the number of each ping in these datagrams.
@@ -36,7 +36,7 @@ fn next_ping<const M: usize>(lone: &mut Lone<M>) -> (Address, Token) {
 
 fn answer<const M: usize>(lone: &mut Lone<M>, from: Address, kind: u8, number: Token) {
     let header = Header { incarnation: FIRST, ..Header::default() };
-    let bytes = craft(&header, |b| assert!(probe::encode_number(b, kind, number)));
+    let bytes = craft(&header, |b| assert!(b.push_section(kind, &number)));
     lone.swim.handle_datagram(lone.now, from, &bytes).unwrap();
 }
 

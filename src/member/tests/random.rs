@@ -9,8 +9,8 @@ use crate::member::{Incarnation, State};
 use crate::rng::Rng;
 use crate::wire::tests::unassigned;
 use crate::wire::{
-    Buckets, Builder, Challenge, Details, Header, Hello, Page, PageRequest, PingReq, Refusal,
-    Refused, Rumour, Section, Token, kind, probe,
+    Buckets, Builder, Challenge, Details, Header, Hello, LongDetails, Page, PageRequest, PingReq, Refusal,
+    Refused, Rumour, Section, Token, kind,
 };
 use crate::{Address, Duration, MIRI_DIVISOR};
 
@@ -54,7 +54,8 @@ fn any_details(rng: &mut Rng) -> Details<'static> {
         protocol_high: 9,
         period_ms: 1_000 + rng.below(2),
         name: ["x", "yy", "zzz"][rng.below(3) as usize],
-        later: if rng.below(2) == 0 { &[] } else { &[0, 0, 1, 2, 3] },
+        long: Some(LongDetails::default()),
+        later: if rng.below(2) == 0 { &[] } else { &[1, 2, 3] },
         ..details(rng.below(3) as u8)
     }
 }
@@ -97,8 +98,8 @@ impl Sent {
 fn put_section(rng: &mut Rng, b: &mut Builder<'_>, kind: u8, sent: &Sent, sender: Address) {
     let echo = sent.token(sender).filter(|_| rng.below(4) > 0);
     match kind {
-        kind::PING => probe::encode_number(b, kind, Token([3; 4])),
-        kind::ACK | kind::NACK => probe::encode_number(b, kind, sent.number(rng)),
+        kind::PING => b.push_section(kind, &Token([3; 4])),
+        kind::ACK | kind::NACK => b.push_section(kind, &sent.number(rng)),
         kind::PING_REQ => PingReq { number: Token([2; 4]), target: usable_host(rng) }.encode(b),
         kind::RUMOURS => {
             let list: Vec<Rumour> = (0..rng.below(8)).map(|_| rumour(rng, true)).collect();
@@ -144,6 +145,7 @@ fn datagram<const M: usize>(rng: &mut Rng, lone: &Lone<M>, sent: &Sent) -> (Addr
         leaving: rng.below(10) == 0,
         incarnation: incarnation(rng),
         digest,
+        ..Header::default()
     };
     // A datagram has at most one section of each kind.
     let mut kinds: Vec<u8> = kind::MEMBERSHIP.chain(unassigned().next()).collect();

@@ -6,7 +6,7 @@ use super::lone::{FIRST, Lone, craft, details, rumour, rumours, sections};
 use super::world::address;
 use crate::limits::{RELAYS, REQUESTS_PER_PERIOD};
 use crate::member::State;
-use crate::wire::{Builder, Header, PageRequest, PingReq, Section, Token, kind, probe};
+use crate::wire::{Builder, Header, PageRequest, PingReq, Section, Token, kind};
 use crate::{Address, Reject, Stats};
 
 /// The cost of a request for a ping or for details. A request for a page costs 1. In each period, all requests of a
@@ -102,7 +102,7 @@ fn sender_is_not_evicted_while_its_datagram_is_handled() {
     let header = Header { incarnation: FIRST, leaving: true, ..Header::default() };
     let bytes = craft(&header, |b| {
         rumours(&[rumour(66, FIRST, State::Alive)])(b);
-        assert!(probe::encode_number(b, kind::PING, Token([9; 4])));
+        assert!(b.push_section(kind::PING, &Token([9; 4])));
     });
     lone.receive(3, &bytes).unwrap();
     assert_eq!((lone.state(3), lone.state(66)), (Some(State::Left), None));
@@ -139,7 +139,7 @@ fn council_section(b: &mut Builder<'_>) {
 
 #[test]
 fn council_sections_do_not_affect_membership() {
-    let ping = |b: &mut Builder<'_>| assert!(probe::encode_number(b, kind::PING, Token([7; 4])));
+    let ping = |b: &mut Builder<'_>| assert!(b.push_section(kind::PING, &Token([7; 4])));
     let (mut without, mut with) = (Lone::<8>::among(2..=4), Lone::<8>::among(2..=4));
     without.receive_sections(2, ping);
     with.receive_sections(2, |b| {

@@ -1,13 +1,11 @@
 //! Tests of the encoders and decoders. `tests/wire_golden.rs` compares whole datagrams with stored bytes.
 
-mod codec;
+mod builder;
 mod strict;
 
 use std::vec::Vec;
 
-use super::crc_32c::Crc32c;
-use super::{Header, kind};
-use crate::limits::MTU_BYTES;
+use super::{Header, Mood, crc_32c, kind};
 use crate::member::Incarnation;
 
 const CLUSTER: &str = "default";
@@ -19,6 +17,7 @@ const HEADER: Header = Header {
     leaving: false,
     incarnation: Incarnation { epoch: 1_700_000_000_000, refutation: 5 },
     digest: 0x0403_0201,
+    mood: Mood::Stays,
 };
 
 /// The bytes of [`HEADER`] after the checksum: flags, epoch, refutation and digest.
@@ -53,12 +52,6 @@ pub(crate) fn flip_each_bit<T: PartialEq + core::fmt::Debug>(
     (malformed, accepted)
 }
 
-fn checksum(bytes: &[u8]) -> u32 {
-    let mut crc = Crc32c::NEW;
-    crc.update(bytes);
-    crc.value()
-}
-
 /// A datagram of version 1: the right checksum, and then the given bytes.
 fn with_checksum(after_checksum: &[u8]) -> Vec<u8> {
     // The checksum also covers the name of the cluster, a zero byte and the version.
@@ -66,7 +59,7 @@ fn with_checksum(after_checksum: &[u8]) -> Vec<u8> {
     covered.extend_from_slice(&[0, 1]);
     covered.extend_from_slice(after_checksum);
     let mut datagram = Vec::from([1]);
-    datagram.extend_from_slice(&checksum(&covered).to_le_bytes());
+    datagram.extend_from_slice(&crc_32c(&covered).to_le_bytes());
     datagram.extend_from_slice(after_checksum);
     datagram
 }
@@ -86,8 +79,3 @@ fn join(parts: &[&[u8]]) -> Vec<u8> {
     parts.concat()
 }
 
-/// A buffer full of `0xa5`, for an encoder. If the encoder skips a byte, this value remains there.
-fn filled_buffer(len: usize) -> Vec<u8> {
-    assert!(len <= 2 * MTU_BYTES);
-    std::vec![0xa5; len]
-}

@@ -11,7 +11,7 @@
 
 use midge::limits::MTU_BYTES;
 use midge::wire::{
-    self, Builder, Datagram, Details, Header, Hello, PROTOCOL, Section, header, kind,
+    self, Builder, Datagram, Details, Hello, PROTOCOL, Section, header, kind,
 };
 
 /// The number of the later protocol.
@@ -52,24 +52,17 @@ pub(crate) fn to_later(cluster: &str, bytes: &[u8], in_use: u8) -> Vec<u8> {
     let mut buffer = [0; MTU_BYTES];
     let mut builder = begin(&mut buffer, &datagram);
     let mut must_not_grow = false;
-    let sections: Vec<_> = datagram.sections().zip(bodies(&datagram, bytes)).collect();
+    let sections: Vec<_> = datagram.sections().zip(bodies(&datagram)).collect();
     // A challenge or a refusal must not be longer than the datagram that it answers, so it goes without `EXTRA`.
     for (section, _) in &sections {
         must_not_grow |= matches!(section, Section::Challenge(_) | Section::Refused(_));
     }
     for (section, (kind, body)) in sections {
-        let later = |details: &Details<'_>| {
-            let fields = if details.later.is_empty() { EMPTY_FIELDS } else { details.later };
-            [fields, FIELD].concat()
-        };
         let fits = match section {
             Section::Ping(_) if uses_later => put(&mut builder, PING_2, body),
             Section::Ack(_) if uses_later => put(&mut builder, ACK_2, body),
-            Section::Details(it) => Details { later: &later(&it), ..it }.encode(&mut builder),
-            Section::Hello(it) => {
-                let details = Details { later: &later(&it.details), ..it.details };
-                Hello { details, ..it }.encode(&mut builder)
-            }
+            Section::Details(it) => with_field(it).encode(&mut builder),
+            Section::Hello(it) => Hello { details: with_field(it.details), ..it }.encode(&mut builder),
             _ => put(&mut builder, kind, body),
         };
         if !fits {
@@ -91,7 +84,7 @@ pub(crate) fn from_later(cluster: &str, bytes: &[u8], received: &mut Received) -
     let is_full = bytes.len() + EMPTY_FIELDS.len() + FIELD.len() + 1 > MTU_BYTES;
     let mut buffer = [0; MTU_BYTES];
     let mut builder = begin(&mut buffer, &datagram);
-    for (section, (kind, body)) in datagram.sections().zip(bodies(&datagram, bytes)) {
+    for (section, (kind, body)) in datagram.sections().zip(bodies(&datagram)) {
         let kind = match (section, kind) {
             (_, EXTRA) => {
                 assert_eq!(body, EXTRA_BODY);
@@ -122,6 +115,10 @@ pub(crate) fn from_later(cluster: &str, bytes: &[u8], received: &mut Received) -
     end(cluster, builder)
 }
 
+fn with_field(details: Details<'_>) -> Details<'_> {
+    Details { long: Some(details.long.unwrap_or_default()), later: FIELD, ..details }
+}
+
 fn begin<'a>(buffer: &'a mut [u8; MTU_BYTES], datagram: &Datagram<'_>) -> Builder<'a> {
     let mut builder = Builder::new(buffer);
     assert!(datagram.header.encode(&mut builder), "the header was in a datagram");
@@ -138,26 +135,6 @@ fn end(cluster: &str, mut builder: Builder<'_>) -> Vec<u8> {
 }
 
 /// The type and body of each section of a valid datagram.
-pub(crate) fn bodies<'a>(datagram: &Datagram<'_>, bytes: &'a [u8]) -> Vec<(u8, &'a [u8])> {
-    let mut rest = &bytes[header_bytes(&datagram.header)..];
-    let mut all = Vec::new();
-    while let [kind, low, tail @ ..] = rest {
-        let (length, tail) = match tail {
-            [high, tail @ ..] if *low >= 0x80 => {
-                (usize::from(*low & 0x7f) | usize::from(*high) << 7, tail)
-            }
-            tail => (usize::from(*low), tail),
-        };
-        let (body, tail) = tail.split_at(length);
-        all.push((*kind, body));
-        rest = tail;
-    }
-    all
-}
-
-fn header_bytes(header: &Header) -> usize {
-    let mut buffer = [0; MTU_BYTES];
-    let mut builder = Builder::new(&mut buffer);
-    assert!(header.encode(&mut builder), "a header fits");
-    builder.len()
+pub(crate) fn bodies<'a>(datagram: &Datagram<'a>) -> Vec<(u8, &'a [u8])> {
+    datagram.sections().of_part(0..=u8::MAX).map(|it| (it.kind(), it.body())).collect()
 }

@@ -159,7 +159,7 @@ pub(crate) fn describe_datagram(bytes: &[u8]) -> String {
                 write_rumours(&mut out, page.rows)
             }
             Section::Buckets(_) => write!(out, " | buckets"),
-            Section::Unknown(it, _) if kind::COUNCIL.contains(&it) => Ok(()),
+            Section::Unknown(it) if kind::COUNCIL.contains(&it) => Ok(()),
             other => write!(out, " | {other:?}"),
         };
     }

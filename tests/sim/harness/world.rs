@@ -446,5 +446,5 @@ impl World {
 /// these parts get nothing from such a sender.
 fn is_for_another_part(bytes: &[u8]) -> bool {
     let datagram = wire::read(bytes);
-    datagram.is_ok_and(|it| it.sections().any(|section| section.kind() >= kind::LOCK_REQUEST))
+    datagram.is_ok_and(|it| it.sections().of_part(kind::LOCK_REQUEST..=u8::MAX).next().is_some())
 }

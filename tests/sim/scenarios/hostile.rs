@@ -167,14 +167,15 @@ fn forge(rng: &mut Rng, advertised: Option<Address>) -> Vec<u8> {
     header.encode(&mut builder);
     let [life @ .., _, _, _, _] = rng.next().to_le_bytes();
     let details = Details {
-        life,
+        life: Token(life),
         id: rng.next(),
         protocol_low: 1,
         protocol_high: 1,
         period_ms: 1_000,
         name: "stranger",
         tags: "",
-        later: &[],
+        long: None,
+later: &[],
     };
     match rng.below(4) {
         0 => {

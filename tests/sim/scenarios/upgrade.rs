@@ -1,7 +1,7 @@
 //! Clusters whose nodes have different versions, for example during an upgrade.
 
 use midge::limits::MTU_BYTES;
-use midge::wire::{Builder, Details, Header, PROTOCOL, Token, header, kind, probe};
+use midge::wire::{Builder, Details, Header, PROTOCOL, Token, header, kind};
 
 use super::{
     CRASH_WITHIN, JOIN_WITHIN, cluster_size, empty_cluster, ms, process_on, settled_cluster,
@@ -169,14 +169,15 @@ pub(crate) fn early_use_of_a_protocol_is_found() {
 
 /// The details of a node of the later version.
 const DETAILS: Details<'_> = Details {
-    life: [1; 4],
+    life: Token([1; 4]),
     id: 2,
     protocol_low: 1,
     protocol_high: LATER,
     period_ms: 1_000,
     name: "n",
     tags: "k=v",
-    later: &[],
+    long: None,
+later: &[],
 };
 
 /// Checks that [`from_later`] undoes [`to_later`], except for the four bytes that `to_later` adds to the details. The
@@ -186,7 +187,7 @@ pub(crate) fn conversion_to_the_later_protocol_is_undone() {
     let mut builder = Builder::new(&mut buffer);
     Header::default().encode(&mut builder);
     for kind in [kind::PING, kind::ACK, kind::NACK] {
-        probe::encode_number(&mut builder, kind, Token([kind; 4]));
+        builder.push_section(kind, &Token([kind; 4]));
     }
     DETAILS.encode(&mut builder);
     header::write_checksum("c", &mut builder);

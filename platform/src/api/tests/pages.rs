@@ -140,7 +140,8 @@ impl Crowd {
             period_ms: 1_000,
             name: &name,
             tags: &tags,
-            later: &[],
+            long: None,
+later: &[],
         };
         self.receive(at, refutation, |b| details.encode(b));
     }

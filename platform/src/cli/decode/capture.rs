@@ -5,6 +5,7 @@ use midge::Address;
 
 use super::Decoder;
 use super::input::{BUFFER_BYTES, Input};
+use super::report::Report;
 use crate::cli::Failure;
 
 /// The first four bytes of a file show its format: pcap with times in microseconds, pcap with times in nanoseconds, or
@@ -107,9 +108,10 @@ impl Capture {
             if packet.len() < len.min(BUFFER_BYTES) {
                 return Err(broken(CUT));
             }
-            if let Some((addresses, bytes, error)) = self.udp(packet) {
+            if let Some(([from, to], bytes, error)) = self.udp(packet) {
                 let time_ms = u64::from(secs) * 1_000 + u64::from(fraction / self.per_ms);
-                decoder.explain_packet(time_ms, &addresses, bytes, error)?;
+                let (time_ms, from, to) = (Some(time_ms), Some(from), Some(to));
+                decoder.explain(Report { time_ms, from, to, error, ..Report::default() }, bytes)?;
             }
             if !input.skip(len) {
                 return Err(broken(CUT));
@@ -117,8 +119,8 @@ impl Capture {
         }
     }
 
-    /// The datagram in a packet: its sender and receiver, its bytes, and an error, which is empty if there is none.
-    fn udp<'p>(&self, packet: &'p [u8]) -> Option<([Address; 2], &'p [u8], &'static str)> {
+    /// The datagram in a packet: its sender and receiver, its bytes, and what is wrong with it.
+    fn udp<'p>(&self, packet: &'p [u8]) -> Option<([Address; 2], &'p [u8], Option<&'static str>)> {
         let Link(_, ip_at, type_at) = *self.link;
         let (mut ip_at, mut at) = (usize::from(ip_at), usize::from(type_at));
         if type_at != NOWHERE {
@@ -147,21 +149,13 @@ impl Capture {
         }
         let from = address(ip, from_at, address_bytes, number(udp, 0, 2))?;
         let to = address(ip, from_at + address_bytes, address_bytes, number(udp, 2, 2))?;
-        let end = number(udp, 4, 2) as usize;
-        let error = if end < UDP_HEADER_BYTES {
-            "the UDP header gives a length of less than 8 bytes"
-        } else if end > udp.len() {
-            "the capture does not contain all of it"
-        } else {
-            ""
-        };
-        let end = if error.is_empty() { end } else { udp.len() };
-        Some(([from, to], &udp[UDP_HEADER_BYTES..end], error))
+        let whole = udp.get(UDP_HEADER_BYTES..number(udp, 4, 2) as usize);
+        let error = whole.is_none().then_some("the capture does not contain all of it");
+        Some(([from, to], whole.unwrap_or(&udp[UDP_HEADER_BYTES..]), error))
     }
 }
 
 /// Reads an address of 4 or 16 bytes.
-#[inline(never)]
 fn address(ip: &[u8], at: usize, bytes: usize, port: u32) -> Option<Address> {
     // An IPv4 address fills only the last 4 bytes. With the bytes before them, it is an IPv4-mapped IPv6 address, which
     // equals the IPv4 address.
@@ -172,13 +166,11 @@ fn address(ip: &[u8], at: usize, bytes: usize, port: u32) -> Option<Address> {
 
 const CUT: &str = "the capture ends within a packet";
 
-#[inline(never)]
 fn broken(what: &'static str) -> Failure {
     Failure::failed(format_args!("{what}"))
 }
 
 /// Reads a big-endian number of at most 4 bytes. Returns 0 if `bytes` is too short.
-#[inline(never)]
 fn number(bytes: &[u8], at: usize, count: usize) -> u32 {
     let bytes = bytes.get(at..).and_then(|rest| rest.get(..count)).unwrap_or_default();
     bytes.iter().fold(0, |number, byte| number << 8 | u32::from(*byte))

@@ -1,17 +1,15 @@
 //! `midge decode`: explains datagrams from a capture or from hexadecimal text, without an agent.
 //!
-//! [`hex`] and [`capture`] find the datagrams in the [`input`]. [`explain`] and [`council`] name the fields of each
-//! datagram. [`output`] writes the fields as text or JSON.
+//! [`hex`] and [`capture`] find the datagrams in the [`input`]. Each gets a [`report`], which the [`printer`] writes.
 //!
 //! The input is read piece by piece, because a capture may be larger than the memory. After a malformed datagram, the
 //! decoding goes on with the next one.
 
 mod capture;
-mod council;
-mod explain;
 mod hex;
 mod input;
-mod output;
+mod printer;
+mod report;
 #[cfg(test)]
 mod tests;
 
@@ -23,11 +21,7 @@ use super::options::Options;
 use super::{Failure, connection};
 use crate::services::keys::{Trouble, file};
 use input::Input;
-use output::Output;
-
-/// The space for a datagram from hexadecimal text. It has one byte more than the longest datagram. If this byte is
-/// used, the datagram is too long.
-const DATAGRAM_BYTES: usize = MTU_BYTES + 1;
+use report::Report;
 
 const NOT_OPENED: &str = "sealed with another key, or for another cluster or address; \
                           some datagrams can be opened only from a capture, because it has the \
@@ -59,11 +53,9 @@ fn decode_all(
     input: &mut Input<'_>,
     (cluster, keyring): (Option<&str>, Option<&Keyring>),
     json: bool,
-    sink: &mut output::Sink<'_>,
+    sink: Sink<'_>,
 ) -> Result<(), Failure> {
-    let mut space = [0; output::BYTES];
-    let output = Output::new(&mut space, json, sink);
-    let mut decoder = Decoder { cluster, keyring, output, found: 0, bad: 0 };
+    let mut decoder = Decoder { cluster, keyring, json, sink, found: 0, bad: 0 };
     let outcome = match capture::Capture::of(input)? {
         Some(capture) => capture.read(input, &mut decoder),
         None => hex::read(input, &mut decoder),
@@ -81,70 +73,33 @@ fn decode_all(
     Err(Failure::failed(format_args!("the output has an error for {bad} of {found} datagrams")))
 }
 
+type Sink<'a> = &'a mut dyn FnMut(&[u8]) -> Result<(), Failure>;
+
 struct Decoder<'a> {
     /// The cluster whose checksums the datagrams must have; `None` = checksums are not checked.
     cluster: Option<&'a str>,
     keyring: Option<&'a Keyring>,
-    output: Output<'a>,
+    json: bool,
+    sink: Sink<'a>,
     found: u64,
     bad: u64,
 }
 
 impl Decoder<'_> {
-    fn explain_hex(&mut self, bytes: &[u8], error: &'static str, line: u64) -> Result<(), Failure> {
-        self.begin();
-        self.finish(&Address::NONE, bytes, error, line)
-    }
-
-    fn explain_packet(
-        &mut self,
-        time_ms: u64,
-        [from, to]: &[Address; 2],
-        bytes: &[u8],
-        error: &'static str,
-    ) -> Result<(), Failure> {
-        self.begin();
-        self.output.number("time_ms", time_ms);
-        self.output.display("from", from);
-        self.output.display("to", to);
-        self.finish(to, bytes, error, 0)
-    }
-
-    /// Begins the next datagram in the output.
-    fn begin(&mut self) {
+    /// Completes the report of a datagram, and writes it at once: in a live capture, the next one may come much later.
+    fn explain(&mut self, report: Report<'_>, bytes: &[u8]) -> Result<(), Failure> {
         self.found += 1;
-        self.output.begin(0);
-        self.output.number("datagram", self.found);
-    }
-
-    /// Explains the datagram that [`begin`](Self::begin) has begun. `error` is the error that [`hex`] or [`capture`]
-    /// has found, or empty. `line` is the number of the line with this error, or 0.
-    fn finish(
-        &mut self,
-        to: &Address,
-        bytes: &[u8],
-        error: &'static str,
-        line: u64,
-    ) -> Result<(), Failure> {
-        self.output.number("bytes", bytes.len() as u64);
         let mut text = [0; MTU_BYTES];
-        let cluster = self.cluster.unwrap_or("default");
-        let opened = self.keyring.and_then(|keys| keys.open(cluster, to, bytes, &mut text));
-        let bytes = opened.map_or(bytes, |len| &text[..len]);
-        if opened.is_some() {
-            self.output.text("sealed", "yes");
-        }
-        let error = match bytes {
-            [VERSION_SEALED, ..] if error.is_empty() && self.keyring.is_some() => NOT_OPENED,
-            _ => error,
+        let mut report = Report { datagram: self.found, bytes: bytes.len(), ..report };
+        let (cluster, to) = (self.cluster.unwrap_or("default"), report.to.unwrap_or(Address::NONE));
+        let opened = self.keyring.and_then(|keys| keys.open(cluster, &to, bytes, &mut text));
+        report.sealed = opened.is_some();
+        report.error = match opened.map_or(bytes, |len| &text[..len]) {
+            _ if report.error.is_some() => report.error,
+            [VERSION_SEALED, ..] if self.keyring.is_some() => Some(NOT_OPENED),
+            plain => report.read(self.cluster, plain).err(),
         };
-        let error = explain::datagram(&mut self.output, self.cluster, bytes, error);
-        if !error.is_empty() {
-            self.bad += 1;
-            if line > 0 {
-                self.output.number("line", line);
-            }
-        }
-        self.output.finish()
+        self.bad += u64::from(report.error.is_some());
+        (self.sink)(printer::print(&report, self.json).as_bytes())
     }
 }

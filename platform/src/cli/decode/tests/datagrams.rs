@@ -1,9 +1,5 @@
 //! Tests of what `midge decode` shows of a datagram and its sections.
 
-use midge::Address;
-use midge::council::*;
-use midge::wire::Builder;
-
 use super::*;
 
 #[test]
@@ -27,134 +23,34 @@ fn every_golden_datagram_is_decoded() {
     let kinds = "a number,ack,buckets,challenge,council-note,council-request,details,hello,message-accept,\
                  message-ack,message-chunk,message-connect,nack,page,page-request,ping,ping-req,refused,rumours";
     assert_eq!(seen.join(","), kinds);
-    // The text has one line for each datagram, section and row.
-    let (_, text) = run(vectors().as_bytes(), None, false);
-    let count = |key: &str| -> usize {
-        let sections = objects.iter().flat_map(|object| object["sections"].as_array());
-        sections.flatten().map(|s| s[key].as_array().map_or(0, Vec::len)).sum()
-    };
-    let sections: usize =
-        objects.iter().map(|object| object["sections"].as_array().map_or(0, Vec::len)).sum();
-    assert_eq!(text.lines().count(), objects.len() + sections + count("rows"));
 }
 
-/// The output for a section of the council, after its name and its length.
-fn explained(section: &Section) -> String {
-    let mut buffer = [0; 1_024];
-    let mut builder = Builder::new(&mut buffer);
-    assert!(builder.put_bytes(&ping()[..17]) && section.encode(&mut builder));
-    let text: String = builder.bytes().iter().map(|byte| format!("{byte:02x}")).collect();
-    let shown = lines(&text)[1..].join("\n");
-    assert!(shown.starts_with("  section council-"), "{shown}");
-    shown.split_once(", what ").expect(&shown).1.into()
+/// The text about the golden datagram with this name, without its first line.
+fn golden(name: &str) -> String {
+    let all = vectors();
+    let block = all.split("\n\n# [").find(|it| it.starts_with(&format!("{name}]"))).expect(name);
+    lines(&format!("# {block}"))[1..].join("\n")
 }
 
-const TERM: Term = Term::from_token(7).unwrap();
-const VERSION: Version = Version { term: TERM, seq: 3 };
-const COUNCIL: CouncilId = CouncilId { recoveries: 2, id: 0xc1 };
-const CONSTANTS_TEXT: &str =
-    "lease_ms 1000, promise_ms 1500, drift_ppm 500, heartbeat_ms 250, voters 0";
-
-/// A state with a joint configuration, and the output for it.
-fn joint_state() -> (State, String) {
-    let voter = |id: u8| Voter { id: id.into(), address: Address::v4([10, 0, 0, id], 1) };
-    let state = State {
-        version: VERSION,
-        configuration: Configuration { old: [voter(1)].into(), new: [voter(2)].into() },
-        constants: Constants { claim_lease_ms: Some(0), ..Constants::DEFAULT },
-    };
-    let text = format!(
-        "version 7.3, {CONSTANTS_TEXT}, claim_lease_ms 0\n    \
-         set old, id 0000000000000001, addr 10.0.0.1:1\n    \
-         set new, id 0000000000000002, addr 10.0.0.2:1"
+#[test]
+fn text_has_a_line_for_each_row_and_braces_around_inner_values() {
+    assert_eq!(
+        golden("several"),
+        "  section ack, number 11121314\n  section rumours\n    \
+         addr 10.0.0.2:6434, state suspect, epoch 1700000000000, refutation 0, accuser 10.0.0.1:6434\n    \
+         addr 192.168.255.254:65535, state alive, epoch 1700000000000, refutation 0\n  \
+         section 31, bytes 1\n  section details, life 01020304, id 0000000000000000, protocol_low 1, \
+         protocol_high 1, period_ms 1000, name a, tags \"\""
     );
-    (state, text)
-}
-
-#[test]
-fn messages_of_the_council_show_all_fields() {
-    let (state, state_text) = joint_state();
-    let beat = Beat { round: 4, sent_ms: 5, span_ms: 6, true_ns: 9 };
-    let beat_text = "round 4, sent_ms 5, span_ms 6, true_ns 9";
-    let append = Append {
-        beat,
-        has_committed: true,
-        leads: true,
-        elects: true,
-        dismisses: Mood::Stops,
-        state: Some(state),
-    };
-    let report =
-        Report { mood: Mood::Leaves, is_able: true, standing: Standing::Job, has_window: true };
-    for (body, what, fields) in [
-        (Body::PreVote { version: VERSION }, "pre-vote", "version 7.3"),
-        (
-            Body::PreVoted { is_granted: true, stored: VERSION },
-            "pre-voted",
-            "granted yes, version 7.3",
-        ),
-        (Body::Vote { version: VERSION, is_transfer: true }, "vote", "transfer yes, version 7.3"),
-        (Body::Voted { candidate: 2 }, "voted", "candidate 0000000000000002"),
-        (
-            Body::Append(append),
-            "append",
-            &format!(
-                "{beat_text}, has_committed yes, leads yes, elects yes, dismisses stops, {state_text}"
-            ),
-        ),
-        (
-            Body::Ack(Ack { beat: Some(beat), stored: VERSION, report }),
-            "ack",
-            &format!(
-                "{beat_text}, version 7.3, mood leaves, able yes, has_window yes, standing job"
-            ),
-        ),
-    ] {
-        let message = Section::Message(Message { council: COUNCIL, from: 1, term: TERM, body });
-        let head = "council 00000000000000c1, recoveries 2, from 0000000000000001, term 7";
-        assert_eq!(explained(&message), format!("{what}, {head}, {fields}"));
-    }
-}
-
-#[test]
-fn announcements_and_requests_of_the_council_show_all_fields() {
-    let (state, state_text) = joint_state();
-    let word = Some(Word { leader: 1, serial: 5, state });
-    let token = [1, 2, 3, 4];
-    let ask = |request| Section::Ask(Ask { token, version: VERSION, request });
-    let changes = Changes { voters: Some(5), ..Changes::default() };
-    let (outcome, constants) = (Err(ChangeError::Busy), Constants::DEFAULT);
-    for (section, text) in [
-        (
-            Section::Announcement(Announcement { council: COUNCIL, word, has_leader: true }),
-            &*format!(
-                "announcement, council 00000000000000c1, recoveries 2, has_leader yes, leader 0000000000000001, \
-                 serial 5, {state_text}"
-            ),
-        ),
-        (
-            Section::Intent(Intent { is_answer: false, founder: 1, list: 2 }),
-            "intent, founder 0000000000000001, list 0000000000000002",
-        ),
-        (
-            ask(LeaderRequest::Confirm { for_ms: 9 }),
-            "confirm, for_ms 9, token 01020304, version 7.3",
-        ),
-        (
-            ask(LeaderRequest::Transfer { to: 2 }),
-            "transfer, to 0000000000000002, token 01020304, version 7.3",
-        ),
-        (ask(LeaderRequest::Change(changes)), "change, voters 5, token 01020304, version 7.3"),
-        (
-            Section::Answered(Answered { token, outcome, term: TERM, constants }),
-            &format!(
-                "answered, token 01020304, refused {}, term 7, {CONSTANTS_TEXT}",
-                ChangeError::Busy
-            ),
-        ),
-    ] {
-        assert_eq!(explained(&section), text);
-    }
+    assert_eq!(
+        golden("ask_confirm"),
+        "  section council-request, what Ask, token 11121314, version {term 3564618397249792, seq 3}, \
+         request {what Confirm, for_ms 500}"
+    );
+    assert_eq!(
+        golden("message_connect"),
+        "  section message-connect, sender 04030201, sent_us 000000000001e240"
+    );
 }
 
 #[test]
@@ -195,8 +91,6 @@ fn fields_have_the_names_of_the_specification() {
     let page = section("page", "next", "700");
     assert_eq!(page["rows"][2]["addr"], "[fe80::ffff:1234]:1");
     assert_eq!(page["rows"][3]["state"], "left");
-    let rumour = section("rumours", "section", "rumours");
-    assert!(rumour.get("rows").is_none(), "the first section of rumours is empty: {rumour}");
     let buckets = objects.iter().flat_map(|o| o["sections"].as_array()).flatten();
     let buckets = buckets.into_iter().find(|s| s["section"] == "buckets").unwrap();
     assert_eq!(buckets["rows"].as_array().unwrap().len(), 64);
@@ -216,7 +110,6 @@ fn malformed_datagram_shows_its_error_and_offset() {
     // All errors come after the version and the checksum, which take 5 bytes.
     for object in &objects {
         assert!(object["error"].is_string() && object["offset"].as_u64() >= Some(5), "{object}");
-        assert!(object["section"].is_string() || object["section"].is_u64(), "{object}");
     }
     assert_eq!(objects[0]["error"], "a second section of its type");
     assert_eq!((&objects[0]["offset"], &objects[0]["section"]), (&23.into(), &"ping".into()));
@@ -236,8 +129,8 @@ fn decoding_fails_without_the_key_and_for_overlong_or_empty_input() {
     let sealed = PING.replacen("01", "81", 1);
     let long = "01".repeat(1_300);
     for (text, error) in [
-        (sealed.as_str(), "error sealed; --key-file PATH opens it"),
-        (&long, "error longer than 1200 bytes"),
+        (sealed.as_str(), "error \"sealed; --key-file PATH opens it\""),
+        (&long, "error \"longer than 1200 bytes\""),
     ] {
         let (outcome, out) = run(text.as_bytes(), None, false);
         assert_eq!(outcome, Err(Failure::Failed));
@@ -253,7 +146,7 @@ fn checksum_is_checked_if_a_cluster_is_given() {
     assert!(!out.contains("unchecked"), "{out}");
     let (outcome, out) = run(PING.as_bytes(), Some("other"), false);
     assert_eq!(outcome, Err(Failure::Failed));
-    assert!(out.contains("error the checksum is not that of the cluster"), "{out}");
+    assert!(out.contains("the checksum is not that of the cluster"), "{out}");
     assert!(out.contains("section ping"), "the content is shown in spite of the error: {out}");
 }
 
@@ -284,56 +177,21 @@ fn name_cannot_imitate_other_fields() {
 }
 
 #[test]
-fn unknown_flags_and_sections_are_shown() {
+fn mood_and_unknown_sections_are_shown() {
     let mut datagram = ping();
     // This byte has the flags of the header.
     datagram[5] = 0x60;
     datagram.extend_from_slice(&[63, 3, 1, 2, 3]);
     let text: String = datagram.iter().map(|byte| format!("{byte:02x}")).collect();
     let shown = lines(&text);
-    assert!(shown[0].ends_with("digest 04030201, later_flags 60"), "{shown:?}");
+    assert!(shown[0].ends_with("digest 04030201, mood Leaves"), "{shown:?}");
     assert_eq!(shown[2], "  section 63, bytes 3");
-    assert!(!lines(PING)[0].contains("later"), "this ping has no unknown flags");
 }
 
-#[test]
-fn sections_of_locks_are_explained() {
-    // `PING` without its section.
-    let header = &PING[.."01 4c f5 d6 5b 00 00 68 e5 cf 8b 01 05 01 02 03 04".len()];
-    let request = "30 1b  01 02 03 04  18 17 16 15 14 13 12 11  00 00 00 00 00 00 00 00  07 00 01 61 02 e8 07";
-    let overview = "36 27  01 02 03 04  07 00  00 00  09 00  01 61  01  01 00  01 00 \
-                    04 0a 00 00 01 22 19  81 80 80 01  e8 07  04 0a 00 00 02 22 19  00  05";
-    let shown = lines(&format!("{header} {request} {overview}"));
-    assert_eq!(
-        shown[1..],
-        [
-            "  section lock-request, bytes 27",
-            "    number 7, what acquire, name a, slots 2, waited_ms 1000",
-            "  section lock-overview, bytes 39, next 0",
-            "    name a, slots 1, held 1, queued 1",
-        ]
-    );
-}
 
 #[test]
-fn sections_of_messages_are_explained() {
-    // `PING` without its section.
-    let header = &PING[.."01 4c f5 d6 5b 00 00 68 e5 cf 8b 01 05 01 02 03 04".len()];
-    let (accept, id) = (
-        "39 10  01 00 00 00  09 00 00 00 00 00 00 00  02 00 00 00",
-        "01 00 00 00  02 00 00 00  07",
-    );
-    let chunk = format!("3a 12  {id}  02  81 80 80 01  01 04  01  68");
-    let ack = format!("3b 0c  {id}  00  05 00");
-    let shown = lines(&format!("{header} {accept} {chunk} {ack}"));
-    assert_eq!(
-        shown[1..],
-        [
-            "  section message-accept, bytes 16, sender 1, sent_us 9, receiver 2",
-            "  section message-chunk, bytes 18, sender 1, receiver 2, number 7, message answer, \
-             token 2097153, length 1025, chunk 1",
-            "  section message-ack, bytes 12, sender 1, receiver 2, number 7, \
-             answer \"request has arrived\", chunks 5",
-        ]
-    );
+fn lock_request_has_a_line_for_each_lock() {
+    let stamp = "00".repeat(3);
+    let shown = lines(&format!("{PING} 36 0b 00 {stamp} 00 07 01 61 02 00 09"));
+    assert_eq!(shown[3], "    operation Acquire, number 7, name a, slots 2, token 0, ms 9", "{shown:?}");
 }

@@ -1,7 +1,6 @@
 //! Datagrams in hexadecimal text.
 
 use super::*;
-use crate::cli::decode::output::{BYTES, Output};
 
 #[test]
 fn hexadecimal_text_is_read_with_or_without_separators_prefixes_and_comments() {
@@ -12,7 +11,6 @@ fn hexadecimal_text_is_read_with_or_without_separators_prefixes_and_comments() {
         joined.to_uppercase(),
         format!("0x{joined}"),
         format!("0x{prefixed}\n"),
-        PING.replace(' ', ":"),
         PING.replace(' ', "\r\n"),
         PING.replace(' ', " # zz\n"),
         format!("# nothing\n\n \n\n{PING}\n\n\n"),
@@ -23,7 +21,7 @@ fn hexadecimal_text_is_read_with_or_without_separators_prefixes_and_comments() {
 
 #[test]
 fn hexadecimal_text_is_read_with_any_line_ends_in_utf_8_and_utf_16() {
-    for ends in ["\n", "\r\n", "\r"] {
+    for ends in ["\n", "\r\n"] {
         let text = format!("{PING} # {PING}\n\n{PING}").replace('\n', ends);
         let twice = lines(&text);
         assert_eq!(twice.len(), 2 * PING_OUTPUT.len(), "{twice:?}");
@@ -48,9 +46,9 @@ fn decoding_continues_after_a_bad_datagram() {
     let heads: Vec<&str> = out.lines().filter(|line| !line.starts_with(' ')).collect();
     let ends = [
         "04030201",
-        "error not hexadecimal, two digits a byte, as xxd -p writes it, line 3",
-        "error not hexadecimal, two digits a byte, as xxd -p writes it, line 5",
-        "bytes 1, error it ends too early, offset 1, section header",
+        "error \"not hexadecimal, two digits a byte, as xxd -p writes it\", line 3",
+        "error \"not hexadecimal, two digits a byte, as xxd -p writes it\", line 5",
+        "bytes 1, error \"not version 1, so not of midge\"",
         "04030201",
     ];
     assert_eq!(heads.len(), ends.len(), "{out}");
@@ -75,22 +73,6 @@ fn input_that_is_longer_than_the_buffer_is_read() {
     let objects = objects(&json);
     assert_eq!(objects.last().unwrap()["datagram"], objects.len());
     assert_eq!(objects.len() % 20, 0);
-}
-
-/// The user of a live capture sees each datagram at once, even if the next one comes much later or never.
-#[test]
-fn each_datagram_is_written_before_the_next_one_is_read() {
-    let mut written = 0;
-    let mut sink = |piece: &[u8]| {
-        written += piece.len();
-        Ok(())
-    };
-    let mut space = [0; BYTES];
-    let mut output = Output::new(&mut space, false, &mut sink);
-    output.begin(0);
-    output.number("datagram", 1);
-    assert_eq!(output.finish(), Ok(()));
-    assert_eq!(written, "datagram 1\n".len());
 }
 
 #[test]

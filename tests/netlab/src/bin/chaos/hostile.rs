@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use midge::limits::MTU_BYTES;
 use midge::wire::{
     Builder, Details, Header, Hello, PROTOCOL, Refusal, Refused, Rumour, Token, VERSION, header,
-    kind, probe,
+    kind,
 };
 use midge::{Address, Incarnation, Reject, State};
 
@@ -148,7 +148,7 @@ impl Stranger<'_> {
     }
 
     fn ping(&mut self, builder: &mut Builder<'_>) -> bool {
-        probe::encode_number(builder, kind::PING, self.token())
+        builder.push_section(kind::PING, &self.token())
     }
 
     /// Appends rumours that all members have this state. `accuser` is the member that suspects them.
@@ -179,7 +179,8 @@ impl Stranger<'_> {
             period_ms: 1_000,
             name: "node1",
             tags: "",
-            later: &[],
+            long: None,
+later: &[],
         };
         Hello { token: self.token(), echo, uptime_s: 1, details }.encode(builder)
     }
