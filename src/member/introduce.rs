@@ -19,8 +19,7 @@ use crate::reject::Reject;
 use crate::seal::{Seal, Sealing};
 use crate::time::Duration;
 use crate::wire::{
-    Challenge, Mood, Details, Form, Header, Hello, Outgoing, LongDetails,
-    Refusal, Refused, Token,
+    Challenge, Details, Form, Header, Hello, LongDetails, Mood, Outgoing, Refusal, Refused, Token,
 };
 
 /// The sender of a datagram.
@@ -135,7 +134,9 @@ impl<const N: usize> Swim<N> {
         };
         let uptime_s = (self.setup.uptime(self.now).as_millis() / 1_000) as u32;
         match hello {
-            Some((token, echo)) => Hello { token, echo, uptime_s, details }.encode(&mut out.builder),
+            Some((token, echo)) => {
+                Hello { token, echo, uptime_s, details }.encode(&mut out.builder)
+            }
             None => details.encode(&mut out.builder),
         };
     }

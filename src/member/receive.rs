@@ -11,9 +11,7 @@ use crate::event::Event;
 use crate::reject::Reject;
 use crate::seal::{Received, is_sealed};
 use crate::time::Instant;
-use crate::wire::{
-    Datagram, Form, Header, Hello, Rumour, Section, Sections, kind,
-};
+use crate::wire::{Datagram, Form, Header, Hello, Rumour, Section, Sections, kind};
 
 /// The cost of a request for a page of the member table. All requests of a member together may cost at most
 /// [`REQUESTS_PER_PERIOD`](crate::limits::REQUESTS_PER_PERIOD) in a period.

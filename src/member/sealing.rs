@@ -15,7 +15,9 @@ use crate::address::Address;
 use crate::event::Event;
 use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
-use crate::seal::{Keyring, SESSION_BYTES, Sealer, Sealing, Session, Stamp, Received, is_introduction, is_sealed};
+use crate::seal::{
+    Keyring, Received, SESSION_BYTES, Sealer, Sealing, Session, Stamp, is_introduction, is_sealed,
+};
 use crate::time::{Duration, Instant};
 use crate::wire::{Form, Outgoing, Token};
 

@@ -19,8 +19,8 @@ use super::timers::{Timer, Timers};
 use super::view::Stats;
 use crate::address::Address;
 use crate::config::{Config, ConfigError};
-use crate::time::Instant;
 use crate::seal::Envelope;
+use crate::time::Instant;
 use crate::wire::Token;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

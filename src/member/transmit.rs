@@ -13,8 +13,8 @@ use crate::limits::{GOSSIP_TICKS_PER_PERIOD, MTU_BYTES};
 use crate::seal::Sealing;
 use crate::time::Instant;
 use crate::wire::{
-    Buckets, Builder, Challenge, Form, Header, Outgoing, Page, PageRequest, PingReq, Rumour,
-    Token, Transmit, kind,
+    Buckets, Builder, Challenge, Form, Header, Outgoing, Page, PageRequest, PingReq, Rumour, Token,
+    Transmit, kind,
 };
 
 /// Room for the largest rumour: its flags, the IPv6 address of the member, the incarnation, and the IPv6 address of the

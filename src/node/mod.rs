@@ -29,10 +29,10 @@ use crate::id::NodeId;
 use crate::limits::MTU_BYTES;
 use crate::member::{FromMember, Receiver, Swim, receive};
 use crate::reject::Reject;
+use crate::seal::Received;
 use crate::time::{Instant, TimeWindow};
 pub use crate::wire::Transmit;
 use crate::wire::kind;
-use crate::seal::Received;
 
 /// One node of a cluster. A driver hands in datagrams and time, and takes out datagrams, events and deadlines.
 ///

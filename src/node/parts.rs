@@ -7,8 +7,8 @@ use crate::address::Address;
 use crate::limits::MTU_BYTES;
 use crate::member::{FromMember, Receiver, Swim, receive};
 use crate::reject::Reject;
-use crate::time::Instant;
 use crate::seal::Received;
+use crate::time::Instant;
 use crate::wire::Outgoing;
 
 /// A node and its further parts. A driver with parts calls these methods instead of the methods of [`Node`] with the

@@ -29,8 +29,7 @@ enum Protection {
 
 impl Envelope {
     /// The envelope of a node before its start.
-    pub(crate) const NONE: Self =
-        Self { cluster: String::new(), protection: Protection::Checksum };
+    pub(crate) const NONE: Self = Self { cluster: String::new(), protection: Protection::Checksum };
 
     /// The name must be valid.
     pub(crate) fn set_cluster(&mut self, cluster: &str) {
@@ -154,4 +153,3 @@ impl<'a> Received<'a> {
 pub(crate) fn is_sealed(bytes: &[u8]) -> bool {
     bytes.first() == Some(&VERSION_SEALED)
 }
-

@@ -23,7 +23,7 @@ pub use cipher::{Cipher, XChaCha20Poly1305};
 pub(crate) use envelope::{Envelope, Received, is_sealed};
 pub use key::{Fingerprint, Key};
 pub use keyring::{Keyring, KeyringError, Sealing};
-pub(crate) use sealer::{Seal, Sealer, is_introduction};
 pub use sealer::{SESSION_BYTES, VERSION_SEALED};
+pub(crate) use sealer::{Seal, Sealer, is_introduction};
 pub(crate) use session::Session;
 pub(crate) use stamp::Stamp;

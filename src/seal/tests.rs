@@ -4,6 +4,7 @@ use std::vec::Vec;
 use chacha20poly1305::aead::inout::InOutBuf;
 use chacha20poly1305::{AeadInOut, ChaCha20Poly1305, KeyInit};
 
+use super::sealer::OVERHEAD_BYTES;
 use super::session::Session;
 use super::*;
 use crate::address::Address;
@@ -146,9 +147,9 @@ fn sealer_starts_a_new_session_after_the_greatest_counter() {
 #[test]
 fn keyring_opens_with_all_keys_and_seals_with_one() {
     let keys = [1, 2, 3, 4].map(|byte| Key::new([byte; 32]));
-    let names = keys.map(|key| key.fingerprint(CIPHER));
-    let mut keyring = Keyring::new(CIPHER, keys[0]);
-    for key in keys {
+    let names = keys.each_ref().map(|key| key.fingerprint(CIPHER));
+    let mut keyring = Keyring::new(CIPHER, keys[0].clone());
+    for key in keys.clone() {
         assert_eq!(keyring.add(key), Ok(()), "a key that is there already takes no room");
     }
     assert_eq!(keyring.add(Key::new([5; 32])), Err(KeyringError::Full));

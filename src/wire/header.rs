@@ -13,7 +13,7 @@ use crate::incarnation::Incarnation;
 pub const VERSION: u8 = 1;
 
 /// The shortest datagram, in bytes.
-pub(super) const BYTES_MIN: usize = 17;
+pub const BYTES_MIN: usize = 17;
 
 /// The length of the version and the checksum.
 pub(crate) const FRONT_BYTES: usize = 5;
@@ -86,7 +86,8 @@ impl Serialize for Header {
             return Self::serialize(self, serializer);
         }
         let advertised = self.advertised.as_ref();
-        let flags = advertised.map_or(0, |it| if it.is_v4() { ADVERTISED_V4 } else { ADVERTISED_V6 })
+        let flags = advertised
+            .map_or(0, |it| if it.is_v4() { ADVERTISED_V4 } else { ADVERTISED_V6 })
             | flag_if(self.partial, PARTIAL)
             | flag_if(self.wants_details, WANTS_DETAILS)
             | flag_if(self.leaving, LEAVING)

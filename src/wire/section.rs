@@ -81,7 +81,9 @@ impl<'a> Section<'a> {
             Self::PingReq(request) => request.target.is_usable(),
             Self::Rumours(rumours) => rumours.are_all(Rumour::is_valid),
             Self::Details(details) | Self::Hello(Hello { details, .. }) => details.is_valid(),
-            Self::Challenge(challenge) => challenge.observed.as_ref().is_none_or(Address::is_usable),
+            Self::Challenge(challenge) => {
+                challenge.observed.as_ref().is_none_or(Address::is_usable)
+            }
             Self::Page(Page { first, next, rows, .. }) => {
                 (*next == 0 || next > first)
                     && rows.are_all(|row| row.is_valid() && row.accuser.is_none())
@@ -203,7 +205,9 @@ impl Flagged for Rumour {
             incarnation: next::<Packed, _>(fields)?.into(),
             accuser: match flags & !(3 | V6) {
                 0 => None,
-                rest if rest & !ACCUSER_V6 == ACCUSER => Some(next_address(fields, rest != ACCUSER)?),
+                rest if rest & !ACCUSER_V6 == ACCUSER => {
+                    Some(next_address(fields, rest != ACCUSER)?)
+                }
                 _ => return Err(Error::custom("flags without a meaning")),
             },
         })
@@ -238,7 +242,9 @@ impl Challenge {
         let (token, echo) = (take(&mut body)?, take(&mut body));
         let observed = match *body {
             [] => None,
-            [a, b, c, d, low, high] => Some(Address::v4([a, b, c, d], u16::from_le_bytes([low, high]))),
+            [a, b, c, d, low, high] => {
+                Some(Address::v4([a, b, c, d], u16::from_le_bytes([low, high])))
+            }
             [ref ip @ .., low, high] => {
                 let address = Address::v6(*ip.as_array()?, u16::from_le_bytes([low, high]));
                 Some((!address.is_v4()).then_some(address)?)

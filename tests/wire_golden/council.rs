@@ -87,7 +87,8 @@ fn answer(outcome: Result<(), ChangeError>, constants: Constants) -> Section {
 }
 
 pub(crate) fn vectors() -> Vec<(&'static str, Section)> {
-    let ask = |request| Section::Ask(Ask { token: midge::wire::Token(TOKEN), version: VERSION, request });
+    let ask =
+        |request| Section::Ask(Ask { token: midge::wire::Token(TOKEN), version: VERSION, request });
     let timed = Beat { true_ns: 1_700_000_000_000_000_000, ..BEAT };
     let changes = Changes { promise_ms: Some(4_000), voters: Some(5), ..Changes::default() };
     let word = |leader, serial, state| Some(Word { leader, serial, state });

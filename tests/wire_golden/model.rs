@@ -27,7 +27,9 @@ impl OwnedDetails {
         let Details { life: Token(life), id, protocol_low, protocol_high, period_ms, .. } = details;
         let mut buffer = [0; MTU_BYTES];
         let mut later = Builder::new(&mut buffer);
-        assert!(details.long.is_none_or(|long| later.push(&long)) && later.put_bytes(details.later));
+        assert!(
+            details.long.is_none_or(|long| later.push(&long)) && later.put_bytes(details.later)
+        );
         let protocol = (protocol_low, protocol_high);
         let (name, tags, later) = (details.name.into(), details.tags.into(), later.bytes().into());
         Self { life, id, protocol, period_ms, name, tags, later }

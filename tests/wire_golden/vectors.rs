@@ -1,7 +1,9 @@
 //! The golden vectors. `vectors.txt` has the bytes of datagrams, and this file has the value to which each one decodes.
 //! `malformed.txt` has datagrams that a decoder must refuse. Comments in both text files explain the bytes.
 
-use midge::wire::{Challenge, Header, Mood, PageRequest, PingReq, Refusal, Refused, Rumour, Token, kind};
+use midge::wire::{
+    Challenge, Header, Mood, PageRequest, PingReq, Refusal, Refused, Rumour, Token, kind,
+};
 use midge::{Address, Incarnation, State};
 
 use crate::council;

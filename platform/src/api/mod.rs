@@ -20,9 +20,9 @@ pub mod events;
 pub(crate) mod clock;
 pub(crate) mod dump;
 pub(crate) mod memory;
-pub(crate) mod types;
 pub(crate) mod server;
 pub(crate) mod socket;
+pub(crate) mod types;
 
 mod answers;
 mod arguments;
@@ -66,7 +66,6 @@ use crate::services::tags::Holds;
 
 pub use crate::programs::hooks::HookStats;
 pub use clock::TrueTime;
-pub(crate) use config::CONSTANTS;
 pub(crate) use stats::Figure;
 pub use stats::{Counters, LoopStats, SyncStats};
 pub use summary::VotingStatus;

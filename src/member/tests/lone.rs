@@ -43,7 +43,7 @@ pub(super) fn details(life: u8) -> Details<'static> {
         name: "x",
         tags: "",
         long: None,
-later: &[],
+        later: &[],
     }
 }
 

@@ -9,8 +9,8 @@ use crate::member::{Incarnation, State};
 use crate::rng::Rng;
 use crate::wire::tests::unassigned;
 use crate::wire::{
-    Buckets, Builder, Challenge, Details, Header, Hello, LongDetails, Page, PageRequest, PingReq, Refusal,
-    Refused, Rumour, Section, Token, kind,
+    Buckets, Builder, Challenge, Details, Header, Hello, LongDetails, Page, PageRequest, PingReq,
+    Refusal, Refused, Rumour, Section, Token, kind,
 };
 use crate::{Address, Duration, MIRI_DIVISOR};
 

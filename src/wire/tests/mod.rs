@@ -78,4 +78,3 @@ fn with_length(bytes: &[u8]) -> Vec<u8> {
 fn join(parts: &[&[u8]]) -> Vec<u8> {
     parts.concat()
 }
-

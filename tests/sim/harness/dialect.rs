@@ -10,9 +10,7 @@
 //!   does not answer, so nodes send them only if all live members understand the later protocol.
 
 use midge::limits::MTU_BYTES;
-use midge::wire::{
-    self, Builder, Datagram, Details, Hello, PROTOCOL, Section, header, kind,
-};
+use midge::wire::{self, Builder, Datagram, Details, Hello, PROTOCOL, Section, header, kind};
 
 /// The number of the later protocol.
 pub(crate) const LATER: u8 = PROTOCOL + 1;
@@ -62,7 +60,9 @@ pub(crate) fn to_later(cluster: &str, bytes: &[u8], in_use: u8) -> Vec<u8> {
             Section::Ping(_) if uses_later => put(&mut builder, PING_2, body),
             Section::Ack(_) if uses_later => put(&mut builder, ACK_2, body),
             Section::Details(it) => with_field(it).encode(&mut builder),
-            Section::Hello(it) => Hello { details: with_field(it.details), ..it }.encode(&mut builder),
+            Section::Hello(it) => {
+                Hello { details: with_field(it.details), ..it }.encode(&mut builder)
+            }
             _ => put(&mut builder, kind, body),
         };
         if !fits {

@@ -175,7 +175,7 @@ fn forge(rng: &mut Rng, advertised: Option<Address>) -> Vec<u8> {
         name: "stranger",
         tags: "",
         long: None,
-later: &[],
+        later: &[],
     };
     match rng.below(4) {
         0 => {

@@ -177,7 +177,7 @@ const DETAILS: Details<'_> = Details {
     name: "n",
     tags: "k=v",
     long: None,
-later: &[],
+    later: &[],
 };
 
 /// Checks that [`from_later`] undoes [`to_later`], except for the four bytes that `to_later` adds to the details. The

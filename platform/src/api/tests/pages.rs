@@ -141,7 +141,7 @@ impl Crowd {
             name: &name,
             tags: &tags,
             long: None,
-later: &[],
+            later: &[],
         };
         self.receive(at, refutation, |b| details.encode(b));
     }

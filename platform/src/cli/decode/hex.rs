@@ -23,7 +23,10 @@ pub(super) fn read(input: &mut Input<'_>, decoder: &mut Decoder<'_>) -> Result<(
         }
         if text.trim_ascii().is_empty() && (!bytes.is_empty() || wrong_line.is_some()) {
             let line = wrong_line.take();
-            decoder.explain(Report { line, error: line.and(Some(ERROR)), ..Report::default() }, &bytes)?;
+            decoder.explain(
+                Report { line, error: line.and(Some(ERROR)), ..Report::default() },
+                &bytes,
+            )?;
             bytes.clear();
         }
         if line.is_none() {

@@ -16,7 +16,8 @@ const ROWS: &str = "rows";
 /// Returns a struct as lines of text, or as one line of JSON.
 pub(super) fn print(value: &impl Serialize, is_json: bool) -> String {
     let text = String::from(if is_json { "{" } else { "" });
-    let mut printer = Printer { text, is_json, name: Some(""), separator: "", brackets: 0, indent: 0 };
+    let mut printer =
+        Printer { text, is_json, name: Some(""), separator: "", brackets: 0, indent: 0 };
     // This fails only for maps and floating-point numbers, which no datagram has.
     let _ = value.serialize(&mut printer);
     printer.text + if is_json { "}\n" } else { "\n" }
@@ -70,7 +71,11 @@ impl Printer {
     }
 
     fn open_struct(&mut self) -> Group<'_> {
-        if self.name == Some("") { Group { printer: self, closing: "" } } else { self.open("{", "}") }
+        if self.name == Some("") {
+            Group { printer: self, closing: "" }
+        } else {
+            self.open("{", "}")
+        }
     }
 
     fn open_variant(&mut self, variant: &'static str) -> std::result::Result<Group<'_>, Error> {
@@ -232,7 +237,13 @@ impl<'a> Serializer for &'a mut Printer {
         self.serialize_tuple(len)
     }
 
-    fn serialize_tuple_variant(self, _: &str, _: u32, variant: &'static str, _: usize) -> Opened<'a> {
+    fn serialize_tuple_variant(
+        self,
+        _: &str,
+        _: u32,
+        variant: &'static str,
+        _: usize,
+    ) -> Opened<'a> {
         self.open_variant(variant)
     }
 
@@ -240,7 +251,13 @@ impl<'a> Serializer for &'a mut Printer {
         Ok(self.open_struct())
     }
 
-    fn serialize_struct_variant(self, _: &str, _: u32, variant: &'static str, _: usize) -> Opened<'a> {
+    fn serialize_struct_variant(
+        self,
+        _: &str,
+        _: u32,
+        variant: &'static str,
+        _: usize,
+    ) -> Opened<'a> {
         self.open_variant(variant)
     }
 

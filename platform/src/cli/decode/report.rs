@@ -3,7 +3,9 @@
 use midge::limits::MTU_BYTES;
 use midge::seal::VERSION_SEALED;
 use midge::wire::key_notice::is_notice;
-use midge::wire::{self, Flaw, Header, PartSection, Section, Sections, Token, VERSION, header, kind};
+use midge::wire::{
+    self, Flaw, Header, PartSection, Section, Sections, Token, VERSION, header, kind,
+};
 use midge::{Address, council, lock, message};
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
@@ -33,7 +35,11 @@ pub(super) struct Report<'a> {
 
 impl<'a> Report<'a> {
     /// Adds the content of a plain datagram, as far as it decodes. Without a cluster, the checksum is not checked.
-    pub(super) fn read(&mut self, cluster: Option<&str>, bytes: &'a [u8]) -> Result<(), &'static str> {
+    pub(super) fn read(
+        &mut self,
+        cluster: Option<&str>,
+        bytes: &'a [u8],
+    ) -> Result<(), &'static str> {
         match *bytes {
             _ if bytes.len() > MTU_BYTES => return Err("longer than 1200 bytes"),
             _ if is_notice(bytes) => self.key_notice = true,

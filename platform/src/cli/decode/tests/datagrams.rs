@@ -188,10 +188,12 @@ fn mood_and_unknown_sections_are_shown() {
     assert_eq!(shown[2], "  section 63, bytes 3");
 }
 
-
 #[test]
 fn lock_request_has_a_line_for_each_lock() {
     let stamp = "00".repeat(3);
     let shown = lines(&format!("{PING} 36 0b 00 {stamp} 00 07 01 61 02 00 09"));
-    assert_eq!(shown[3], "    operation Acquire, number 7, name a, slots 2, token 0, ms 9", "{shown:?}");
+    assert_eq!(
+        shown[3], "    operation Acquire, number 7, name a, slots 2, token 0, ms 9",
+        "{shown:?}"
+    );
 }

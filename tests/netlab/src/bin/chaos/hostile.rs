@@ -170,7 +170,7 @@ impl Stranger<'_> {
     /// Appends a hello. Half of these hellos claim to answer a challenge, and guess its token.
     fn hello(&mut self, builder: &mut Builder<'_>) -> bool {
         let echo = if self.below(2) == 0 { Some(self.token()) } else { None };
-        let Token(life) = self.token();
+        let life = self.token();
         let details = Details {
             life,
             id: self.next(),
@@ -180,7 +180,7 @@ impl Stranger<'_> {
             name: "node1",
             tags: "",
             long: None,
-later: &[],
+            later: &[],
         };
         Hello { token: self.token(), echo, uptime_s: 1, details }.encode(builder)
     }
