@@ -1,5 +1,5 @@
 //! The `midge` program. To stay small, it starts without the runtime of Rust's standard library: see
-//! `docs/decisions/agent.md`.
+//! `docs/architecture.md`.
 #![no_main]
 
 use std::ffi::{c_char, c_int};

@@ -1,4 +1,4 @@
-//! The `midge-mini` program. `docs/mini.md` says what it does, and `docs/decisions/mini.md` why it exists.
+//! The `midge-mini` program. `docs/mini.md` says what it does, and why it exists.
 #![no_main]
 
 use std::ffi::{c_char, c_int};

@@ -2,8 +2,7 @@
 //!
 //! The ClockBound daemon truncates its file when it starts. Then a mapped page may lie behind the end of the file. A
 //! process that reads such a page gets the signal SIGBUS, which kills it by default. The handler in this module
-//! replaces the page with zeroes instead. `docs/decisions/reading-shared-memory.md` has the details and the
-//! alternatives.
+//! replaces the page with zeroes instead. `docs/clockbound.md` says why.
 
 use core::ptr;
 use std::ffi::{c_int, c_void};

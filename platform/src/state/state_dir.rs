@@ -1,7 +1,7 @@
 //! The state directory (`--state-dir`) and its file `peers`. The file lists members of the cluster, and the agent uses
 //! them as seeds at its next start. The node's vote is in another file, `council`.
 //!
-//! A state directory belongs to one cluster, and to one agent at a time. `docs/decisions/agent.md` says why.
+//! A state directory belongs to one cluster, and to one agent at a time. `docs/architecture.md` says why.
 
 use core::fmt::{self, Write as _};
 use std::ffi::CStr;
