@@ -121,10 +121,6 @@ pub struct Clock<'p> {
     vm_clock: Marker<'p>,
     /// When the files were last opened, on the coarse monotonic clock.
     opened_ns: i64,
-    /// The generation of each file at that time, if it was read.
-    generations: [Option<u16>; SEGMENT_PATHS.len()],
-    /// The reader has had a segment, so the marker of an older one would show a false disruption.
-    has_had_segment: bool,
     /// True time cannot be earlier than this (Unix nanoseconds). It is the latest start of all usable windows so far.
     /// If a window ends before this time, the time has stepped back. After a step of more than 5 s, this value is
     /// lowered, so that readings fail for at most 5 s.
@@ -147,8 +143,6 @@ impl<'p> Clock<'p> {
             trouble: (0, MISSING),
             vm_clock: Marker::new(vm_clock_path),
             opened_ns: 0,
-            generations: [None; _],
-            has_had_segment: false,
             earliest_ns: 0,
         }
     }
@@ -242,7 +236,6 @@ impl<'p> Clock<'p> {
         let mut read = self.bounded();
         if opens && (!is_readable || self.is_due(&read)) {
             self.choose(self.at == 0 || !is_readable);
-            self.has_had_segment |= self.segment.is_some();
             read = self.bounded();
         }
         let has_window = read.is_ok_and(|bounded| !bounded.is_void);
@@ -285,8 +278,7 @@ impl<'p> Clock<'p> {
     /// Opens the files again. Chooses the first usable one. A usable copy is never replaced by a file at another path
     /// that is not usable.
     ///
-    /// If none is usable, a readable file still has a marker. The reader then changes its path only for a file that a
-    /// daemon has written since the last call. The time at which a file expires does not show whether its daemon runs.
+    /// If none is usable, a readable file still has a marker. The best one has not expired, and is at the present path.
     ///
     /// With `keeps_path`, a usable copy is only replaced by a new copy from the same path. A file at another path may
     /// be left over from a daemon that has ended.
@@ -294,33 +286,24 @@ impl<'p> Clock<'p> {
     fn choose(&mut self, keeps_path: bool) {
         self.vm_clock.forget_trouble();
         self.opened_ns = clocks::monotonic_coarse_ns();
-        let last_generations = core::mem::take(&mut self.generations);
         let was_usable = is_usable(self.segment.as_ref(), &mut self.vm_clock);
         self.trouble = (if was_usable && keeps_path { self.at } else { 0 }, MISSING);
-        let mut readable: Option<(usize, &str, [bool; 3])> = None;
+        let mut readable: Option<(usize, &str, [bool; 2])> = None;
         for (at, path) in self.paths.iter().enumerate() {
             let readable_is_enough = !was_usable || at == self.at;
             if keeps_path && !readable_is_enough {
                 continue;
             }
             let mut segment = None;
-            let opened = open(&mut self.page, path, &mut segment);
-            let generation = segment.map(|it| it.generation);
-            if let Some(noted) = self.generations.get_mut(at) {
-                *noted = generation;
-            }
-            match opened {
+            match open(&mut self.page, path, &mut segment) {
                 Ok(()) if is_usable(segment.as_ref(), &mut self.vm_clock) => {
                     self.segment = segment;
                     self.at = at;
                     return;
                 }
                 Ok(()) if readable_is_enough => {
-                    let last = last_generations.get(at).copied().flatten();
-                    let is_written = last.is_some() && last != generation;
-                    let may_take = at == self.at || is_written || !self.has_had_segment;
-                    let rank = [!is_written, has_expired(segment.as_ref()), at != self.at];
-                    if may_take && readable.is_none_or(|(.., best)| rank < best) {
+                    let rank = [has_expired(segment.as_ref()), at != self.at];
+                    if readable.is_none_or(|(.., best)| rank < best) {
                         readable = Some((at, path, rank));
                     }
                 }

@@ -50,7 +50,7 @@ pub(super) struct Page {
     mapped: Option<Mapped>,
     /// The state word at which [`copy`](Self::copy) last gave up, or 0. If the next call finds an unfinished write with
     /// the same word, it gives up at once, because the writer seems to be dead.
-    pub(super) stuck: u32,
+    stuck: u32,
 }
 
 #[derive(Debug)]

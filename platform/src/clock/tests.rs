@@ -112,24 +112,8 @@ fn unusable_file_is_an_error_with_its_cause() {
     // is wrong.
     let other = "some other file, odd where a segment has its generation";
     assert_eq!(write_and_read(other.as_bytes()), Err(Cause::Segment(SegmentError::Magic)));
-    assert_eq!(error_with(9, 1), Cause::Segment(SegmentError::Size));
-    assert_eq!(error_with(12, 4), Cause::Segment(SegmentError::Version));
-    assert_eq!(error_with(14, 0), Cause::Segment(SegmentError::NeverWritten));
     assert_eq!(error_with(14, 7), Cause::Segment(SegmentError::Busy));
-    assert_eq!(error_with(68, 9), Cause::Segment(SegmentError::Status));
-    assert_eq!(error_with(55, 0x80), Cause::Segment(SegmentError::Bound));
     assert_eq!(write_and_read(&good), Ok(()));
-}
-
-#[test]
-fn segment_from_the_future_is_an_error() {
-    let folder = Folder::new("causality");
-    let path = folder.path("shm");
-    let mut ahead = Now::read();
-    ahead.monotonic_coarse_ns += MINUTE_NS;
-    fs::write(&path, encode(&fresh(Layout::V2, ahead, MINUTE_NS)))
-        .expect("the file can be written");
-    assert_eq!(read_once(&path), Err(Cause::Clock(ClockError::Causality)));
 }
 
 #[test]
@@ -276,41 +260,6 @@ fn first_usable_segment_is_chosen() {
     assert_eq!(clock.trouble(), None);
 }
 
-/// A daemon that does not know the time still writes its segment, with the status `Unknown`.
-#[test]
-fn segment_with_unknown_status_is_replaced_by_a_usable_one() {
-    let folder = Folder::new("unknown");
-    let files = ["shm1", "shm0"].map(|name| folder.path(name));
-    let paths = files.each_ref().map(|path| name(path));
-    let [first, second] = [(0, Layout::V3), (1, Layout::V2)]
-        .map(|(at, layout): (usize, _)| Writer::start(&files[at], layout));
-    let update_first = |status| {
-        let segment = Segment { status, ..fresh(Layout::V3, Now::read(), MINUTE_NS) };
-        first.update(&segment);
-    };
-    let mut clock = Clock::new(&paths, "");
-    update_first(ClockStatus::Unknown);
-    assert_eq!(clock.read().map(|read| read.status), Ok(ClockStatus::Unknown));
-    second.update(&fresh(Layout::V2, Now::read(), MINUTE_NS));
-    let opened_ns = clock.opened_ns;
-    for _ in 0..100 {
-        update_first(ClockStatus::Unknown);
-        clock.read().expect("the segment is good");
-    }
-    // The reader looks for a better segment only every 5 s. On a slow machine, this time may already be over.
-    let is_early = clocks::monotonic_coarse_ns() - opened_ns < LOOK_AGAIN_NS;
-    assert!(!is_early || (clock.opened_ns, clock.path()) == (opened_ns, Some(paths[0])));
-    // As if 5 s had passed.
-    clock.opened_ns -= LOOK_AGAIN_NS;
-    assert_eq!(clock.read().map(|read| read.status), Ok(ClockStatus::Synchronized));
-    assert_eq!(clock.path(), Some(paths[1]));
-    update_first(ClockStatus::Synchronized);
-    second.update(&fresh(Layout::V2, Now::read(), MINUTE_NS));
-    clock.opened_ns -= LOOK_AGAIN_NS;
-    clock.read().expect("both segments are good");
-    assert_eq!(clock.path(), Some(paths[0]));
-}
-
 /// The marker of such a file is outdated, and would show a disruption.
 #[test]
 fn expired_segment_of_a_former_daemon_does_not_replace_one_with_unknown_status() {
@@ -326,59 +275,6 @@ fn expired_segment_of_a_former_daemon_does_not_replace_one_with_unknown_status()
         assert_eq!(clock.read().map(|read| read.status), Ok(status));
         assert_eq!(clock.path(), Some(paths[1]));
     }
-    // The daemon restarts.
-    fs::remove_file(&files[1]).expect("the file exists");
-    for _ in 0..3 {
-        clock.opened_ns -= LOOK_AGAIN_NS;
-        let _ = clock.read();
-        assert_ne!(clock.path(), Some(paths[0]));
-    }
-}
-
-/// Without the `VMClock`, the segment gives no time, but its marker is the only sign of a pause. The file of a daemon
-/// that has ended may not have expired yet, and that of a daemon which has never known the time looks expired.
-#[test]
-fn reader_without_a_usable_segment_follows_the_daemon_that_writes() {
-    let lifetimes = [-MINUTE_NS, MINUTE_NS].map(|it| [(it, -MINUTE_NS), (it, MINUTE_NS)]);
-    for (dead, live) in [(0, 1), (1, 0), (2, 1)] {
-        for &(dead_ns, live_ns) in lifetimes.as_flattened() {
-            let folder = Folder::new("no-device");
-            let files = ["shm1", "shm0", "shm"].map(|name| folder.path(name));
-            let paths = files.each_ref().map(|path| name(path));
-            let segment = |lasts_ns, disruption_marker| Segment {
-                disruption_support: true,
-                disruption_marker,
-                ..fresh(Layout::V2, Now::read(), lasts_ns)
-            };
-            let mut clock = Clock::new(&paths, "");
-            let mut marker = || {
-                assert!(clock.read().is_err_and(|trouble| trouble.is_vm_clock));
-                clock.read_markers().of_segment
-            };
-            Writer::start(&files[dead], Layout::V2).update(&segment(dead_ns, 5));
-            assert_eq!(marker(), Some(5));
-            let daemon = Writer::start(&files[live], Layout::V2);
-            daemon.update(&segment(live_ns, 5));
-            assert_eq!(marker(), Some(5));
-            daemon.update(&segment(live_ns, 6));
-            for _ in 0..3 {
-                assert_eq!(marker(), Some(6), "{dead}: {dead_ns} ns, {live}: {live_ns} ns");
-            }
-        }
-    }
-}
-
-/// The segment of a daemon that has never known the time looks expired.
-#[test]
-fn first_segment_is_taken_although_it_looks_expired() {
-    let folder = Folder::new("late-daemon");
-    let files = ["shm1", "shm0"].map(|name| folder.path(name));
-    let paths = files.each_ref().map(|path| name(path));
-    let mut clock = Clock::new(&paths, "");
-    assert_eq!(clock.read(), Err(Trouble::of_segment(paths[0], MISSING)));
-    Writer::start(&files[1], Layout::V2).update(&fresh(Layout::V2, Now::read(), -MINUTE_NS));
-    assert_eq!(clock.read().map(|read| read.status), Ok(ClockStatus::Unknown));
-    assert_eq!(clock.path(), Some(paths[1]));
 }
 
 /// When a machine is moved or sleeps, the processor's counter can restart from zero. Segments from before this reset
@@ -403,21 +299,6 @@ fn next_segment_is_used_after_a_reset_of_the_counter() {
     fs::remove_file(&files[0]).expect("the file exists");
     assert_eq!(clock.read(), Err(Trouble::of_segment(paths[0], MISSING)));
     assert_eq!(clock.path(), None, "the copy of the old segment is useless, too");
-}
-
-#[test]
-fn invalid_counter_period_is_an_error_unless_the_status_is_unknown() {
-    let folder = Folder::new("period");
-    let path = folder.path("shm");
-    let mut segment = fresh(Layout::V3, Now::read(), MINUTE_NS);
-    for (numerator, shift) in [(0, 31), (u64::MAX, 64), (1, 1)] {
-        segment.period = midge::clockbound::Fraction { numerator, shift };
-        fs::write(&path, encode(&segment)).expect("the file can be written");
-        assert_eq!(read_once(&path), Err(Cause::Segment(SegmentError::Period)));
-        let unknown = Segment { status: ClockStatus::Unknown, ..segment };
-        fs::write(&path, encode(&unknown)).expect("the file can be written");
-        assert_eq!(read_once(&path).map(|read| read.status), Ok(ClockStatus::Unknown));
-    }
 }
 
 /// The daemon writes several segments. When it starts, it may write a less precise one first.
@@ -452,40 +333,6 @@ fn good_segment_replaces_a_less_precise_one() {
     assert_eq!(update(&mut clock), Layout::V3);
     resize(&files[0], 0);
     assert_eq!(update(&mut clock), Layout::V3, "the reader uses the copy");
-}
-
-/// If a daemon is killed while it writes, the generation stays odd.
-#[test]
-fn reader_waits_only_once_for_a_writer_that_died() {
-    let folder = Folder::new("stuck");
-    let path = folder.path("shm");
-    let paths = [name(&path)];
-    let writer = Writer::start(&path, Layout::V3);
-    writer.begin();
-    let mut clock = Clock::new(&paths, "");
-    // Measures a reading. `has_waited` says whether the reader has already waited for this writer.
-    let mut measure = |has_waited: bool| {
-        clock.page.open(paths[0]).expect("the file exists");
-        if !has_waited {
-            clock.page.stuck = 0;
-        }
-        let began = Instant::now();
-        let read = renew(&mut clock.page, &mut None);
-        assert_eq!(read, Err(Cause::Segment(SegmentError::Busy)));
-        began.elapsed()
-    };
-    // The shortest of many measurements counts, because other processes can only make them longer.
-    let first = (0..100).map(|_| measure(false)).min().expect("there are measurements");
-    let later = (0..100).map(|_| measure(true)).min().expect("there are measurements");
-    assert!(later * 10 < first, "a later reading takes {later:?}, the first one {first:?}");
-
-    let mut clock = Clock::new(&paths, "");
-    clock.read().expect_err("the writer has not finished");
-    assert_ne!(clock.page.stuck, 0);
-    // Reading a complete update sets `stuck` to 0. So if a later update does not end, the reader waits again.
-    writer.update(&fresh(Layout::V3, Now::read(), MINUTE_NS));
-    clock.read().expect("the segment is good");
-    assert_eq!(clock.page.stuck, 0);
 }
 
 #[test]

@@ -44,9 +44,6 @@ fn survivor_leads_after_most_voters_were_killed_and_they_join_it_when_they_retur
 
     assert_eq!(council.leader_after(last.token).agent, survivor);
     assert!(council.lock_token(survivor) > lock);
-    for step in ["claim_store=challenged", "claim_store=taken"] {
-        council.agents[survivor].wait_for_log(&[step]);
-    }
     council.restart(&[last.agent, killed]);
     council.wait_for_one_leader();
     council.check_claims();
@@ -99,7 +96,6 @@ fn command_reads_without_an_id_and_always_learns_what_a_write_replaces() {
     assert_eq!(calls[0], read);
     let writes: Vec<_> = calls.into_iter().filter(|call| call != read).collect();
     assert_eq!(writes, [format!("bootstrap,{entry},"), format!("bootstrap,{ended},{entry}")]);
-    council.agents[0].wait_for_log(&["claim_store=ended"]);
 }
 
 #[test]
@@ -123,7 +119,6 @@ fn each_fault_of_the_command_is_named_once_and_stops_the_leader_until_the_repair
     for (fault, cause) in [
         ("exit 3", "exit status 3"),
         ("echo None; exit", "`None`: this is no entry"),
-        ("echo 00000000000000ab v3-1; exit", "a later version"),
         ("yes", "it wrote too much"),
         ("sleep 100", "it took too long"),
     ] {

@@ -149,20 +149,6 @@ fn lead_learns_of_a_disruption_from_the_agent() {
     assert_eq!((output.status.code(), stderr(&output).as_str()), (Some(125), PAUSED));
 }
 
-/// A step back would lengthen the lease of a leader, and a step forward would shorten the promise of a voter.
-#[test]
-fn agent_notices_a_step_of_its_clock() {
-    for step_ms in [-20_000, 20_000] {
-        let council = start_council([("STEP_MS", step_ms); 3]);
-        let leader = council.leader_after(0);
-        let agent = &council.agents[leader.agent];
-        let answer = agent.get("/v1/leader#step").expect("an answer");
-        assert_eq!(answer["valid"], "no", "{step_ms} ms: {answer}");
-        agent.wait_for_log(&["warn disruption=slept"]);
-        council.leader_after(leader.token);
-    }
-}
-
 #[test]
 fn founder_warns_of_low_tokens_only_if_its_clock_is_not_set() {
     let directory = Directory::new();

@@ -8,9 +8,7 @@
  *               the pause had come after it.
  *
  * SLEEP_MS=N    after a request that contains "sleep", CLOCK_BOOTTIME and CLOCK_REALTIME_COARSE gain N ms, or else
- *               50 ms, as if the machine had slept.
- * STEP_MS=N     after a request that contains "#step", CLOCK_MONOTONIC_RAW steps by N ms, as after a restore from a
- *               checkpoint. CLOCK_REALTIME_COARSE gains a second. */
+ *               50 ms, as if the machine had slept. */
 #define _GNU_SOURCE
 #include <signal.h>
 #include <stdlib.h>
@@ -21,7 +19,7 @@
 #include <unistd.h>
 
 static int armed, repeats_tick;
-static long long slept, steps, tick;
+static long long slept, tick;
 
 static long long number(const char *name) {
     const char *text = getenv(name);
@@ -41,9 +39,8 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
     long long ns = slewed(clock, time->tv_sec * 1000000000LL + time->tv_nsec);
     if (clock == CLOCK_BOOTTIME || clock == CLOCK_REALTIME_COARSE) ns += slept;
     if (clock == CLOCK_REALTIME) ns -= number("BEHIND_S") * 1000000000;
-    if (clock == CLOCK_MONOTONIC_RAW) ns += steps * number("STEP_MS") * 1000000;
     if (clock == CLOCK_REALTIME_COARSE) {
-        ns = tick = repeats_tick ? tick : ns + steps * 1000000000;
+        ns = tick = repeats_tick ? tick : ns;
         repeats_tick = 0;
     }
     time->tv_sec = ns / 1000000000;
@@ -59,7 +56,6 @@ int clock_gettime(clockid_t clock, struct timespec *time) {
 ssize_t recv(int socket, void *buffer, size_t size, int flags) {
     ssize_t bytes = syscall(SYS_recvfrom, socket, buffer, size, flags, NULL, NULL);
     if (bytes > 0 && memmem(buffer, bytes, "pause", 5)) armed = 1;
-    if (bytes > 0 && memmem(buffer, bytes, "#step", 5)) steps++;
     if (bytes > 0 && memmem(buffer, bytes, "sleep", 5))
         slept += (getenv("SLEEP_MS") ? number("SLEEP_MS") : 50) * 1000000;
     return bytes;

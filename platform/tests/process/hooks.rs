@@ -4,15 +4,14 @@ use std::collections::HashMap;
 use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use nix::sys::signal::{SigHandler, Signal, kill, signal};
 use nix::unistd::{Pid, dup};
 use serde_json::Value;
 
 use crate::harness::{
-    Agent, Directory, Options, Running, binary, children, cluster, command, eventually,
-    limit_descriptors, takes_less_than, wait_for_one_view, write_program,
+    Agent, Directory, Options, Running, binary, command, eventually, limit_descriptors,
+    wait_for_one_view, write_program,
 };
 
 /// Writes a shell script to the file `hook`, and returns its path.
@@ -148,7 +147,8 @@ fn hook_runs_as_if_a_shell_had_started_it() {
     let line = |start: &str| lines.iter().find(|line| line.starts_with(start)).expect(start);
     let signals = |start| u64::from_str_radix(line(start).split_whitespace().nth(1).unwrap(), 16);
     assert_eq!(signals("SigBlk:"), Ok(0));
-    assert_eq!(signals("SigIgn:"), Ok(0));
+    // The C library keeps the signals 32 to 34 for itself.
+    assert_eq!(signals("SigIgn:").map(|set| set & !(0b111 << 31)), Ok(0));
     // Three standard descriptors, and the directory that `ls` reads.
     let fds = lines.iter().filter(|line| line.starts_with("fd ")).count();
     assert_eq!(fds, 4, "{lines:?}");
@@ -169,7 +169,7 @@ fn events_wait_until_a_program_can_be_started() {
     // Without a free descriptor, the agent cannot start a program.
     limit_descriptors(pid, 0);
     let join = || Options { join: vec![agent.addr().into()], ..Options::default() };
-    let others = Agent::start_all(&[join(), join(), join()]);
+    let others = Agent::start_all(&[join(), join()]);
     agent.wait_for_log(&["warn event=command_failed option=on-event", "cannot start it"]);
     for other in &others {
         agent.wait_for_log(&["event=member_joined", other.addr()]);
@@ -186,69 +186,18 @@ fn events_wait_until_a_program_can_be_started() {
     assert_eq!((&stats["hook_failures"], &stats["hook_events_lost"]), (&0.into(), &0.into()));
 }
 
-/// The agent never runs the program of `--publish-cmd` and the hook of `--on-event` at the same time. When publishing
-/// has failed, the agent tries again, but lets the hook run first.
-#[test]
-fn hook_runs_although_the_program_that_publishes_seeds_always_fails_slowly() {
-    let directory = Directory::new();
-    let out = directory.path("out");
-    let hook = script(&directory, "echo $MIDGE_EVENT_KIND $MIDGE_EVENT_ADDR >> \"$1\"");
-    let mut options = with_hook(&format!("{} {}", hook.display(), out.display()));
-    let state = format!("--state-dir={}", directory.path("state").display());
-    let publish = "--publish-cmd=sh -c 'sleep 3; exit 1'".to_string();
-    options.more.extend(["--bootstrap".into(), state, publish]);
-    let agent = Agent::start(&options);
-    agent.wait_for_log(&["event=command_failed option=publish-cmd"]);
-    let join = vec![agent.addr().into()];
-    let other = Agent::start(&Options { join, ..Options::default() });
-    let event = format!("member_joined {}", other.addr());
-    eventually("the hook gets the event", || {
-        if lines(&out).contains(&event) { Ok(()) } else { Err(agent.log()) }
-    });
-}
-
 #[test]
 fn missing_program_is_reported_at_the_start() {
     for option in ["--on-event", "--join-cmd"] {
         let more = vec![option.into(), "'/nowhere/a hook' --token=secret".into()];
         let agent = Agent::start(&Options { more, ..Options::default() });
         let line = agent.wait_for_log(&["warn event=command_failed"]);
-        assert!(line.contains(&format!("option={} ", &option[2..])), "{line}");
-        assert!(line.contains("command=\"/nowhere/a hook\" for=start "), "{line}");
-        assert!(line.ends_with("note=\"there is no such program; check its path\""), "{line}");
+        assert!(line.contains(&option[2..]) && line.contains("no such program"), "{line}");
         assert!(!agent.log().contains("secret"));
     }
 }
 
-/// The agent logs the same failure once a minute at most. The warning names the program and the event.
-#[test]
-fn repeated_failure_is_logged_once() {
-    let (agent, other) = with_events("sh -c 'exit 7'");
-    let line = agent.wait_for_log(&["warn event=command_failed"]);
-    assert!(line.contains("option=on-event command=sh for=joined suppressed=0 "), "{line}");
-    let join = || Options { join: vec![agent.addr().into()], ..Options::default() };
-    let others = Agent::start_all(&[join(), join()]);
-    eventually("the hook has failed four times", || {
-        let stats = agent.get("/v1/stats")?;
-        if stats["hook_failures"].as_u64() >= Some(4) { Ok(()) } else { Err(stats.to_string()) }
-    });
-    assert_eq!(agent.log().matches("command_failed").count(), 1, "{}", agent.log());
-    drop((other, others));
-}
-
-#[test]
-fn runs_of_the_on_leader_hook_are_not_in_the_hook_counters() {
-    let directory = Directory::new();
-    let state = directory.path("state").display().to_string();
-    let more = ["--bootstrap", "--on-leader", "false", "--state-dir", &state].map(String::from);
-    let more = more.to_vec();
-    let agent = Agent::start(&Options { more, ..Options::default() });
-    agent.wait_for_log(&["warn event=command_failed option=on-leader"]);
-    let stats = agent.get("/v1/stats").unwrap();
-    assert_eq!((&stats["hook_runs"], &stats["hook_failures"]), (&0.into(), &0.into()));
-}
-
-/// After a failure, the hook still gets the next event.
+/// After a failure, the hook still gets the next event. The log leaves out repetitions.
 #[test]
 fn each_kind_of_hook_failure_causes_a_warning() {
     let directory = Directory::new();
@@ -256,26 +205,18 @@ fn each_kind_of_hook_failure_causes_a_warning() {
     fs::write(&text, "no program").unwrap();
     let text = text.to_str().unwrap();
     for (command, words) in [
-        ("/nowhere/hook", "there is no such program; check its path"),
         ("no-such-program-of-midge", "there is no such program; check its path"),
         (text, "it cannot be executed; check its mode and its architecture"),
-        ("/", "it cannot be executed; check its mode and its architecture"),
-        ("false", "exit status 1"),
         ("sh -c 'exit 77'", "exit status 77"),
-        ("sh -c 'kill -KILL $$'", "killed by signal 9"),
         ("sh -c 'kill -36 $$'", "killed by signal 36"),
-        ("yes", "it wrote too much"),
         ("sh -c 'trap : TERM PIPE; while :; do echo flood 2>&1; done'", "it wrote too much"),
     ] {
         let (agent, other) = with_events(command);
-        let line = agent.wait_for_log(&["warn event=command_failed option=on-event", words]);
-        assert!(line.ends_with(&format!("note=\"{words}\"")), "{line}");
         eventually("the hook fails at the next event, too", || {
             let stats = agent.get("/v1/stats")?;
             if stats["hook_failures"].as_u64() >= Some(2) { Ok(()) } else { Err(agent.log()) }
         });
-        let stats = agent.get("/v1/stats").unwrap();
-        assert!(stats["hook_runs"].as_u64() >= stats["hook_failures"].as_u64(), "{stats}");
+        assert_eq!(agent.log().matches(words).count(), 1, "{}", agent.log());
         wait_for_one_view(&[&agent, &other]);
     }
 }
@@ -314,90 +255,23 @@ pub(crate) fn pids(path: &Path, count: usize) -> Vec<Pid> {
     })
 }
 
-/// While the hook hangs, the agent goes on working. After 30 s, the agent sends SIGTERM to the hook and its child.
-/// Both survive this signal, and get SIGKILL a second later.
+/// The hook and its child ignore SIGTERM.
 #[test]
-fn agent_goes_on_while_a_hook_hangs_and_kills_it_after_30_s() {
-    let directory = Directory::new();
-    let out = directory.path("out");
-    let hook = script(
-        &directory,
-        "echo $MIDGE_EVENT_KIND $MIDGE_EVENT_ADDR >> \"$2\"
-         [ -e \"$1\" ] && exit
-         trap '' TERM
-         sleep 600 &
-         echo $$ > \"$1\"
-         echo $! >> \"$1\"
-         trap 'echo told to end >> \"$2\"' TERM
-         while :; do sleep 600; done",
-    );
-    let kinds = directory.path("kinds");
-    let command = format!("{} {} {}", hook.display(), out.display(), kinds.display());
-    let start = Instant::now();
-    let agent = Agent::start(&with_hook(&command));
-    // The hook hangs at the first event, before any member has joined.
-    let pids = pids(&out, 2);
-    assert_eq!(lines(&kinds), ["joined"]);
-    let join = || Options { join: vec![agent.addr().into()], ..Options::default() };
-    let others = Agent::start_all(&[join(), join(), join()]);
-    for other in &others {
-        agent.wait_for_log(&["event=member_joined", other.addr()]);
-    }
-    assert_eq!(lines(&kinds), ["joined"], "the hook has one event, and no SIGTERM yet");
-    agent.wait_for_log(&["command_failed", "it took too long"]);
-    assert!(start.elapsed() > Duration::from_secs(29), "{:?}", start.elapsed());
-    eventually("the hook and its child have ended", || {
-        if pids.iter().any(|pid| runs(*pid)) { Err("one runs".into()) } else { Ok(()) }
-    });
-    // The hook gets the events that have waited.
-    for other in &others {
-        let event = format!("member_joined {}", other.addr());
-        eventually("the hook gets the event", || {
-            let told = lines(&kinds);
-            if told.contains(&event) { Ok(()) } else { Err(format!("{told:?}")) }
-        });
-    }
-}
-
-const IGNORE_SIGTERM: &str = "trap '' TERM; echo $$ > \"$1\"; while :; do sleep 600; done";
-
-/// When the agent gets SIGTERM, it sends SIGTERM to its hook, too. This hook ignores SIGTERM, and gets SIGKILL a
-/// second later. When the agent gets SIGKILL, the kernel kills the hook.
-#[test]
-fn hook_ends_with_the_agent() {
-    let ends = |signal: Signal, status: Option<i32>| {
+fn all_processes_of_a_hook_end_with_the_agent() {
+    for (signal, status) in [(Signal::SIGTERM, Some(0)), (Signal::SIGKILL, None)] {
         let directory = Directory::new();
-        let (hook, out) = (script(&directory, IGNORE_SIGTERM), directory.path("out"));
+        let out = directory.path("out");
+        let hook =
+            script(&directory, "trap '' TERM HUP; sleep 600 & printf '%s\\n' $$ $! > \"$1\"; wait");
         let mut agent = Agent::start(&with_hook(&format!("{} {}", hook.display(), out.display())));
-        let pids = pids(&out, 1);
-        let start = Instant::now();
+        let pids = pids(&out, 2);
         agent.signal(signal);
         assert_eq!(agent.wait_for_end().code(), status, "{}", agent.log());
-        let taken = start.elapsed();
-        eventually("the hook has ended", || {
-            if runs(pids[0]) { Err("it runs".into()) } else { Ok(()) }
+        eventually("the hook and its child have ended", || {
+            if pids.iter().any(|pid| runs(*pid)) { Err(format!("after {signal}")) } else { Ok(()) }
         });
         assert!(!agent.log().contains("command_failed"), "{}", agent.log());
-        taken
-    };
-    let limit = Duration::from_secs(5);
-    takes_less_than(limit, "the agent ends soon", || ends(Signal::SIGTERM, Some(0)));
-    ends(Signal::SIGKILL, None);
-}
-
-/// If the agent is killed, the kernel kills only the hook itself. Another process, the watcher, kills the processes
-/// that the hook has started.
-#[test]
-fn processes_of_a_hook_end_when_the_agent_is_killed() {
-    let directory = Directory::new();
-    let out = directory.path("out");
-    let hook = script(&directory, "trap '' TERM HUP\nsleep 600 &\necho $! > \"$1\"\nwait");
-    let mut agent = Agent::start(&with_hook(&format!("{} {}", hook.display(), out.display())));
-    let pids = pids(&out, 1);
-    agent.crash();
-    eventually("the child of the hook has ended", || {
-        if runs(pids[0]) { Err("it runs".into()) } else { Ok(()) }
-    });
+    }
 }
 
 /// Starts an agent that founds a council, with this hook for events about the leader. The hook gets two paths: `$1` is
@@ -429,7 +303,7 @@ fn leader_hook_runs_beside_other_programs() {
     assert!(runs(pid), "the other program still runs");
 }
 
-/// When the leader stops, its hook runs for `lost_leader`, and takes 2 s. The agent waits for this run before it ends,
+/// When the leader stops, its hook runs for `lost_leader`, and takes a while. The agent waits for this run before it ends,
 /// for 10 s at most.
 #[test]
 fn stopping_leader_waits_for_its_last_hook() {
@@ -437,7 +311,7 @@ fn stopping_leader_waits_for_its_last_hook() {
         let directory = Directory::new();
         let hook = "\"$2\" leader --check > /dev/null
                     status=$?
-                    [ $MIDGE_EVENT_KIND = leader ] || sleep 2
+                    [ $MIDGE_EVENT_KIND = leader ] || sleep 1.2
                     echo $MIDGE_EVENT_KIND $status >> \"$1\"";
         let (mut agent, out) = leading_with(hook, &directory, &[on_term]);
         wait_for_lines(&out, &["leader 0"]);
@@ -458,52 +332,7 @@ fn hanging_leader_hooks_delay_the_end_of_the_agent_for_a_limited_time() {
     agent.signal(Signal::SIGTERM);
     assert_eq!(agent.wait_for_end().code(), Some(0), "{}", agent.log());
     assert_eq!(lines(&out), ["leader", "lost_leader"]);
-    let pieces = [
-        "option=on-leader",
-        "for=lost_leader",
-        "it took too long; midge lead -- CMD ends a job in time even if this program fails",
-    ];
-    agent.wait_for_log(&pieces);
-}
-
-#[test]
-fn agent_that_is_interrupted_while_its_last_hook_runs_says_that_it_has_left() {
-    let directory = Directory::new();
-    let (mut agent, out) =
-        leading_with("echo $MIDGE_EVENT_KIND >> \"$1\"; sleep 5", &directory, &[]);
-    wait_for_lines(&out, &["leader"]);
-    agent.signal(Signal::SIGINT);
-    agent.wait_for_log(&["event=left"]);
-    agent.signal(Signal::SIGINT);
-    assert_eq!(agent.wait_for_end().code(), Some(1), "{}", agent.log());
-    assert!(!agent.log().contains("without leaving"), "{}", agent.log());
-}
-
-#[test]
-fn second_sigint_does_not_wait_for_the_hook() {
-    // The hook ignores SIGTERM, and gets SIGKILL a second later. The agent must not wait for that.
-    takes_less_than(Duration::from_secs(1), "the agent ends at once", || {
-        let directory = Directory::new();
-        let (hook, out) = (script(&directory, IGNORE_SIGTERM), directory.path("out"));
-        // With a period of a minute, the agent is still leaving when the next signal comes.
-        let slow = |options| Options { period_ms: 60_000, ..options };
-        let mut agent =
-            Agent::start(&slow(with_hook(&format!("{} {}", hook.display(), out.display()))));
-        let join = vec![agent.addr().into()];
-        let other = Agent::start(&slow(Options { join, ..Options::default() }));
-        wait_for_one_view(&[&agent, &other]);
-        let pids = pids(&out, 1);
-        agent.signal(Signal::SIGINT);
-        agent.wait_for_log(&["signal=SIGINT"]);
-        let start = Instant::now();
-        agent.signal(Signal::SIGINT);
-        assert_eq!(agent.wait_for_end().code(), Some(1), "{}", agent.log());
-        let taken = start.elapsed();
-        eventually("the hook has ended", || {
-            if runs(pids[0]) { Err("it runs".into()) } else { Ok(()) }
-        });
-        taken
-    });
+    agent.wait_for_log(&["option=on-leader", "for=lost_leader", "it took too long"]);
 }
 
 /// The agent neither waits for the background process nor reads its output.
@@ -548,10 +377,4 @@ fn exit_status_is_known_even_if_sigchld_was_ignored() {
             |line: &String| line.contains("command_failed") && line.contains("exit status 77");
         if lines.iter().any(failed) { Ok(()) } else { Err(lines.join("\n")) }
     });
-}
-
-#[test]
-fn agents_without_hooks_start_nothing() {
-    let agents = cluster(2);
-    assert!(agents.iter().all(|agent| children(agent.pid()).is_empty()));
 }

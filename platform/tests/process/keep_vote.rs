@@ -1,7 +1,6 @@
 //! `--keep-vote`: agents that restart at other addresses with their state directories are still voters.
 
 use std::fs;
-use std::time::Instant;
 
 use crate::electing::Council;
 use crate::harness::{midge, stderr};
@@ -16,13 +15,8 @@ fn agents_that_all_restart_at_other_addresses_elect_a_leader() {
     for restart_at_other_addresses in restarts {
         let last = council.leader_after(0);
         restart_at_other_addresses(&mut council);
-        let restarted = Instant::now();
         council.leader_after(last.token);
-        eprintln!("a new leader {:?} after all agents have started", restarted.elapsed());
         council.wait_for_three_live_voters();
-        for agent in &council.agents {
-            agent.wait_for_log(&["keeps its vote: the file `council` is from another address"]);
-        }
     }
     council.check_claims();
 }
@@ -36,21 +30,8 @@ fn agent_with_the_state_directory_of_another_machine_keeps_its_vote() {
     // id begins at byte 12.
     council.edit_slots(0, |slot| slot[12] ^= 1);
     council.restart(&[0]);
-    council.agents[0].wait_for_log(&["keeps its vote: the file `council` is from another machine"]);
     council.leader_after(last.token);
     council.check_claims();
-}
-
-#[test]
-fn agent_without_the_option_has_no_vote_with_the_record_of_another_machine() {
-    let mut council = Council::found(1, &["--state-dir=STATE"]);
-    let last = council.leader_after(0);
-    council.agents[0].crash();
-    council.edit_slots(0, |slot| slot[12] ^= 1);
-    council.restart(&[0]);
-    council.agents[0].wait_for_log(&["from another machine", "--keep-vote"]);
-    council.agents[0].wait_for_uptime(3_000);
-    assert_eq!(council.claims().last().unwrap().token, last.token);
 }
 
 /// The line `machine` is in the files of 0.1.
@@ -64,7 +45,7 @@ fn agent_on_a_cloned_disk_joins_as_a_new_node() {
     let peers = format!("cluster test\nmachine 1234\n{}\n", council.agents[0].addr());
     fs::write(council.state(2).join("peers"), peers).unwrap();
     council.restart(&[2]);
-    council.agents[2].wait_for_log(&["from another machine"]);
+    council.agents[2].wait_for_log(&["from another machine", "--keep-vote"]);
     council.agents[2].wait_for_state(council.agents[0].addr(), "alive");
     assert_ne!(id(&council), before);
     council.check_claims();

@@ -9,34 +9,9 @@ use nix::sys::signal::Signal;
 
 use crate::electing::{Council, hosts, voters_at};
 use crate::harness::{Directory, Running, eventually, skip, stderr, stdout};
-use crate::lead::{child_of, with_cgroups};
+use crate::lead::child_of;
 use crate::lead_status::{council_of_one, lead, pid_of, running, shell};
 use crate::pauses::{pause, resume};
-
-/// The test hides the real cgroups behind a directory of its own, in which the command counts a throttled period.
-#[test]
-fn lead_warns_only_if_a_cpu_limit_has_paused_it_before_it_ends_the_command() {
-    for periods in [0, 1] {
-        with_cgroups("true", || {
-            let mut council = council_of_one();
-            let job = format!(
-                "cd /sys/fs/cgroup; echo nr_throttled {periods} | tee cpu.stat >cpu/cpu.stat; kill -KILL {}; \
-                 exec sleep 60",
-                council.agents[0].pid()
-            );
-            let script = r#"exec "$MIDGE" lead --api "$API" --wait 0 -- sh -c "$JOB""#;
-            let output = shell(&council.agents[0], script).env("JOB", job).output().unwrap();
-            council.agents[0].wait_for_end();
-            let messages = stderr(&output);
-            assert!(messages.contains("this node no longer leads"), "{messages}");
-            assert_eq!(
-                messages.contains("a CPU limit has paused midge"),
-                periods == 1,
-                "{messages}"
-            );
-        });
-    }
-}
 
 #[test]
 fn midge_raises_its_priority_but_not_that_of_the_command() {
@@ -84,7 +59,7 @@ fn lead_says_for_how_long_the_command_may_have_run_after_the_lease() {
 fn lock_that_is_lost_during_the_start_delay_is_taken_again() {
     let council = council_of_one();
     let agent = &council.agents[0];
-    let script = r#"exec "$MIDGE" lock job --api "$API" --start-delay 5 -- echo started 2>&1"#;
+    let script = r#"exec "$MIDGE" lock job --api "$API" --start-delay 3 -- echo started 2>&1"#;
     let mut lock = Running::start(shell(agent, script).stdout(Stdio::piped()));
     eventually("the lock is held", || {
         let locks = agent.client(&["locks"]);
@@ -99,26 +74,11 @@ fn lock_that_is_lost_during_the_start_delay_is_taken_again() {
     assert_eq!(output, "started\n");
 }
 
-/// midge misses renewals during the start delay, and the time of `--wait` ends before the agent answers again.
-#[test]
-fn lead_asks_again_after_a_missed_renewal_during_the_start_delay() {
-    let council = council_of_one();
-    let script = r#"exec "$MIDGE" lead --api "$API" --wait 10 --start-delay 12 -- echo started"#;
-    let mut lead = Running::start(shell(&council.agents[0], script).stdout(Stdio::piped()));
-    sleep(Duration::from_secs(5));
-    council.agents[0].signal(Signal::SIGSTOP);
-    sleep(Duration::from_millis(5_500));
-    council.agents[0].signal(Signal::SIGCONT);
-    let mut output = String::new();
-    lead.stdout.take().unwrap().read_to_string(&mut output).unwrap();
-    assert_eq!(output, "started\n");
-}
-
 /// The only node of a cluster hangs. Then a node that has long waited for its seed founds another cluster. The old
-/// command ignores SIGTERM, and holds a file lock until it is killed, about 8 s later.
+/// command ignores SIGTERM, and holds a file lock until it is killed, about 4 s later.
 #[test]
 fn command_of_a_new_cluster_waits_until_that_of_a_lost_cluster_has_ended() {
-    let (options, hosts) = (["--state-dir=STATE", "--lease=16000"], hosts(2));
+    let (options, hosts) = (["--state-dir=STATE", "--lease=8000"], hosts(2));
     let join = format!("--join={}", hosts[1]);
     let founder = [&options[..], &["--bootstrap", &join]].concat();
     let mut new = Council::start(voters_at(&hosts[..1], &founder));

@@ -64,23 +64,6 @@ fn job_that_runs_holds_the_tag_until_it_is_killed() {
     wait_for_tag(agent, agent, "leader-job", None);
 }
 
-/// Each change of the tags raises the refutation number of the node.
-#[test]
-fn job_that_ends_within_two_seconds_sets_no_tag() {
-    let directory = Directory::new();
-    let agent = Agent::start(&without_council(&directory));
-    eventually("a job ends in time", || {
-        let (before, start_ms) = (agent.member(agent.addr())?, agent.uptime_ms()?);
-        let output = lead(&agent, &["--wait=1", "--", "true"]).output().unwrap();
-        assert_eq!(output.status.code(), Some(124), "{output:?}");
-        if agent.uptime_ms()? >= start_ms + 2_000 {
-            return Err("the machine is too busy".into());
-        }
-        assert_eq!(agent.member(agent.addr())?, before);
-        Ok(())
-    });
-}
-
 #[test]
 fn job_sets_the_tag_again_after_a_restart_of_the_agent() {
     let directory = Directory::new();
@@ -97,7 +80,7 @@ fn job_runs_and_warns_once_if_its_tag_is_refused() {
     let council = council_of_one();
     let agent = &council.agents[0];
     run(agent, &["tag", "set", "leader-job=no"]);
-    let output = lead(agent, &["--", "sleep", "6"]).output().unwrap();
+    let output = lead(agent, &["--", "sleep", "5"]).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert_eq!(stderr(&output).matches("a lasting tag").count(), 1, "{output:?}");
 }

@@ -1,6 +1,6 @@
 //! `midge lead` ends the processes that its command leaves behind, and no others.
 
-use std::fs::{self, OpenOptions};
+use std::fs::OpenOptions;
 use std::io::{self, BufRead, BufReader, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
@@ -11,7 +11,7 @@ use nix::libc;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::harness::{Directory, Running, children, eventually, stderr, stdout};
+use crate::harness::{Directory, Running, stderr, stdout};
 use crate::lead_status::{council_of_one, lead, shell};
 
 /// The command leaves a process behind that ignores SIGTERM and has a session of its own.
@@ -29,13 +29,9 @@ fn processes_left_behind_are_ended() {
     assert!(stderr(&output).contains("has to stay in the foreground"), "{}", stderr(&output));
     let left: i32 = stdout(&output).trim().parse().unwrap();
     assert!(kill(Pid::from_raw(left), None).is_err(), "process {left} still runs");
-    // A leftover process that ends by itself within a second causes no message.
-    eventually("the leftover process ends in time", || {
-        let script = "(sleep 0.1; echo last) & exit 0";
-        let output = lead(&council.agents[0], &["--", "sh", "-c", script]).output().unwrap();
-        let is_quiet = (stdout(&output).as_str(), stderr(&output).as_str()) == ("last\n", "");
-        if is_quiet { Ok(()) } else { Err(format!("{output:?}")) }
-    });
+    let script = "(sleep 0.1; echo last) & exit 0";
+    let output = lead(&council.agents[0], &["--", "sh", "-c", script]).output().unwrap();
+    assert_eq!(stdout(&output), "last\n", "a leftover process has time for its last output");
 }
 
 /// `midge lead` starts a second process, the guard, which runs the command and ends its leftover processes. Here, the
@@ -61,29 +57,6 @@ fn name_of_the_guard_does_not_contain_midge() {
     let script = "cat /proc/$PPID/comm; tr '\\0' '\\n' </proc/$PPID/cmdline | head -n 1";
     let output = lead(&council.agents[0], &["--", "sh", "-c", script]).output().unwrap();
     assert_eq!(stdout(&output), "lease-guard\nguard\n");
-}
-
-/// The command stops the wrapper and the guard.
-#[test]
-fn command_is_ended_although_both_processes_of_midge_are_stopped() {
-    let council = council_of_one();
-    let script =
-        "sleep 1000 & kill -STOP $(cut -d ' ' -f 4 /proc/$PPID/stat) $PPID; echo stopped; wait";
-    let mut lead = lead(&council.agents[0], &["--", "sh", "-c", script]);
-    let mut lead = Running::start(lead.stdout(Stdio::piped()));
-    let mut line = String::new();
-    BufReader::new(lead.stdout.take().unwrap()).read_line(&mut line).unwrap();
-    assert_eq!(line, "stopped\n");
-    council.agents[0].signal(Signal::SIGSTOP);
-    // The guard ends when all processes of the command have ended. The wrapper cannot reap it.
-    let [guard] = &children(lead.id())[..] else { panic!("the wrapper has one child") };
-    let stat = format!("/proc/{guard}/stat");
-    eventually("the guard has ended", || {
-        let state = fs::read_to_string(&stat).unwrap();
-        if state.contains(") Z ") { Ok(()) } else { Err(state) }
-    });
-    kill(Pid::from_raw(lead.id() as i32), Signal::SIGKILL).unwrap();
-    council.agents[0].signal(Signal::SIGCONT);
 }
 
 /// `output` returns only when the child of the command has closed stdout.

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::Stdio;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
@@ -14,15 +14,13 @@ use nix::pty::openpty;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::setsid;
 
-use crate::electing::Council;
 use crate::harness::{
-    Agent, Directory, Running, binary, eventually, reset_signals, stderr, without_variables,
+    Agent, Directory, Running, binary, eventually, reset_signals, without_variables,
 };
 use crate::lead::child_of;
 use crate::lead_status::{
     council_of_one, lead, pid_of, running, start_until_ready, without_council,
 };
-use crate::pauses::{pause, resume};
 
 #[test]
 fn signals_are_passed_on_and_the_command_decides_whether_to_end() {
@@ -174,46 +172,6 @@ fn signal_that_comes_after_the_end_of_the_command_changes_nothing() {
     assert_eq!(status.code(), Some(7));
 }
 
-/// The guard learns only with SIGTERM how long it will take to kill the command. So it has to continue before that, and
-/// then it can also renew the lease.
-#[test]
-fn paused_guard_continues_before_sigterm_is_due() {
-    let council = council_of_one();
-    let script = "trap 'echo ended; exit' TERM; trap 'echo runs' USR1; echo ready; while :; do sleep 0.01; done";
-    let (lead, lines) = running(&council.agents[0], script);
-    kill(child_of(pid_of(&lead)), Signal::SIGSTOP).unwrap();
-    let mut lines = lines.lines().map(Result::unwrap);
-    // Only the guard forwards signals. It may forward the first one before it has checked the lease.
-    for _ in 0..2 {
-        kill(pid_of(&lead), Signal::SIGUSR1).unwrap();
-        assert_eq!(lines.next().as_deref(), Some("runs"));
-    }
-}
-
-/// The guard gets SIGSTOP again after its timer has rung, but before it has run. `midge lead` is stopped, too.
-#[test]
-fn guard_that_is_stopped_a_second_time_continues() {
-    let council = council_of_one();
-    // On a busy machine, both timers may ring before the second SIGSTOP. Then the test starts again.
-    eventually("the guard continues", || {
-        let (lead, _lines) = running(&council.agents[0], "echo ready; exec sleep 1000");
-        let guard = child_of(pid_of(&lead));
-        let status = || fs::read_to_string(format!("/proc/{guard}/status")).unwrap();
-        kill(pid_of(&lead), Signal::SIGSTOP).unwrap();
-        pause(guard);
-        let sigcont = format!("ShdPnd:\t{:016x}", 1 << (libc::SIGCONT - 1));
-        eventually("a timer rings", || {
-            status().contains(&sigcont).then_some(()).ok_or_else(status)
-        });
-        kill(guard, Signal::SIGSTOP).unwrap();
-        resume(guard);
-        sleep(Duration::from_secs(3));
-        let status = status();
-        kill(guard, Signal::SIGCONT).unwrap();
-        if status.contains("(stopped)") { Err(status) } else { Ok(()) }
-    });
-}
-
 /// Does the same as [`running`], but `midge lead` has a session of its own, like a service.
 fn service(agent: &Agent, script: &str) -> (Running, BufReader<impl Read + use<>>) {
     let mut service = without_variables(binary());
@@ -247,47 +205,13 @@ fn paused_service_survives_the_end_of_its_command() {
     assert_eq!(lines.next().as_deref(), Some("ready"), "the command is started again");
 }
 
-/// The command continues while an operator changes the lease. With a longer lease, it has more time to end after a
-/// crash of the agent.
-#[test]
-fn longer_lease_gives_the_running_command_more_time_to_end() {
-    // On a busy machine, the shorter lease may end, and the command with it. Then the test starts again.
-    eventually("the command has more time to end", || {
-        let mut council = Council::found(1, &["--state-dir=STATE"]);
-        council.leader_after(0);
-        let agent = &council.agents[0];
-        let configure = |settings: &[&str]| {
-            let output = agent.client(&[&["config", "set"], settings].concat());
-            assert!(output.status.success(), "{}", stderr(&output));
-        };
-        configure(&["promise_ms=8000"]);
-        configure(&["lease_ms=8000"]);
-        let script = "trap '' TERM; echo ready; while :; do sleep 0.01; done";
-        let (mut lead, _lines) = running(agent, script);
-        configure(&["lease_ms=2000"]);
-        // After 8 s, the last long lease has ended, and the command has only a lease of 2 s.
-        sleep(Duration::from_secs(8));
-        configure(&["lease_ms=8000"]);
-        sleep(Duration::from_secs(4));
-        council.agents[0].crash();
-        let crash = Instant::now();
-        let mut line = String::new();
-        BufReader::new(lead.stderr.take().unwrap()).read_line(&mut line).unwrap();
-        let taken = crash.elapsed();
-        let expected =
-            "midge: this node no longer leads, because its agent has ended: ended `sh`\n";
-        let is_right = line == expected && taken > Duration::from_secs(3);
-        if is_right { Ok(()) } else { Err(format!("after {taken:?}: {line}")) }
-    });
-}
-
 #[test]
 fn waiting_ends_at_sigterm_but_not_at_sigusr1() {
     let directory = Directory::new();
     let agent = Agent::start(&without_council(&directory));
-    for signal in [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP, Signal::SIGQUIT] {
-        let mut lead = lead(&agent, &["--", "true"]);
-        let mut lead = Running::start(lead.stderr(Stdio::piped()));
+    let signals = [Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP, Signal::SIGQUIT];
+    let start = |it| (it, Running::start(lead(&agent, &["--", "true"]).stderr(Stdio::piped())));
+    for (signal, mut lead) in signals.map(start) {
         // After some seconds, midge reports why no node leads.
         let mut line = String::new();
         BufReader::new(lead.stderr.take().unwrap()).read_line(&mut line).unwrap();

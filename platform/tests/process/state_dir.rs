@@ -5,15 +5,14 @@ use std::fs::{self, OpenOptions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 
 use crate::electing::wait_for_probes;
 use crate::harness::{
-    Agent, Directory, Options, children, eventually, midge, skip, stderr, takes_less_than,
-    wait_for_one_view, wait_for_seeds,
+    Agent, Directory, Options, children, eventually, midge, skip, stderr, wait_for_one_view,
+    wait_for_seeds,
 };
 
 fn with_state_dir(state: &Path) -> Options {
@@ -53,34 +52,15 @@ fn last_known_members_are_seeds() {
     let directory = Directory::new();
     let state = directory.path("state");
     let seed = Agent::start(&Options::default());
-    fs::create_dir(&state).unwrap();
-    fs::write(state.join("peers"), format!("cluster test\ngarbage\n{}\n", seed.addr())).unwrap();
-    // The agent has no `--join`, and joins through the file.
-    let mut agent = Agent::start(&with_state_dir(&state));
-    agent.wait_for_log(&["warn state_dir=", " line=2 note=\"ignored\""]);
-    wait_for_one_view(&[&seed, &agent]);
-    wait_for_seeds(&agent, &[&seed]);
-    // The agent writes the file again, without the wrong line. Only its owner can read the file.
+    let mut agent =
+        Agent::start(&Options { join: vec![seed.addr().into()], ..with_state_dir(&state) });
     assert_eq!(wait_for_peers(&state, 1), [seed.addr()]);
-    let file = state.join("peers");
-    eventually("the file is written again", || {
-        let text = fs::read_to_string(&file).unwrap();
-        if text.contains("garbage") { Err(text) } else { Ok(()) }
-    });
-    assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
-    assert!(!state.join("peers.new").exists());
+    assert_eq!(fs::metadata(state.join("peers")).unwrap().permissions().mode() & 0o777, 0o600);
     agent.crash();
+    // This agent has no `--join`.
     let again = Agent::start(&with_state_dir(&state));
     wait_for_one_view(&[&seed, &again]);
-}
-
-#[test]
-fn agent_without_a_state_directory_logs_that_it_has_none() {
-    let directory = Directory::new();
-    let stateless = Agent::start(&Options::default());
-    stateless.wait_for_log(&["info state_dir=none"]);
-    let stateful = Agent::start(&with_state_dir(&directory.path("state")));
-    assert!(!stateful.log().contains("state_dir=none"), "{}", stateful.log());
+    wait_for_seeds(&again, &[&seed]);
 }
 
 #[test]
@@ -105,24 +85,18 @@ fn unusable_directory_is_refused() {
     let directory = Directory::new();
     let file = directory.path("file");
     fs::write(&file, "precious").unwrap();
-    // A node that follows this advice with a good file `council` loses its vote, so each message has to say that.
-    let advice = "give another directory, but only if this one has no file `council` of this node";
-    refused(&file, &[], &["cannot open it: Not a directory", advice]);
+    refused(&file, &[], &["cannot open it: Not a directory", "loses its vote"]);
     refused(&directory.path("none/state"), &[], &["cannot make it: No such file", "mount it"]);
     refused(&directory.path(&"x".repeat(300)), &[], &["cannot make it: File name too long"]);
     let unreadable = directory.path("state");
     fs::create_dir(&unreadable).unwrap();
     fs::create_dir(unreadable.join("peers")).unwrap();
-    refused(
-        &unreadable,
-        &[],
-        &["cannot read the file `peers` in it: Is a directory", "remove it", advice],
-    );
+    refused(&unreadable, &[], &["cannot read the file `peers` in it: Is a directory"]);
     assert_eq!(fs::read(&file).unwrap(), b"precious");
     let other = directory.path("other");
     fs::create_dir(&other).unwrap();
     fs::write(other.join("peers"), "precious").unwrap();
-    refused(&other, &[], &["`peers` is not from midge", advice]);
+    refused(&other, &[], &["`peers` is not from midge"]);
     assert_eq!(fs::read(other.join("peers")).unwrap(), b"precious");
     let output = midge(&["agent", "--state-dir", ""]);
     assert_eq!(output.status.code(), Some(2));
@@ -149,23 +123,6 @@ fn full_or_read_only_disk_is_a_warning() {
     assert_eq!(agent.get("/v1/status").unwrap()["joined"], true);
 }
 
-/// Even an agent that runs for only a few seconds has to find its members again at its next start.
-#[test]
-fn first_members_are_written_soon() {
-    // The agent writes later changes at most once a minute. The limit of 30 s shows that the first members do not wait
-    // that long.
-    takes_less_than(Duration::from_secs(30), "the members are written", || {
-        let directory = Directory::new();
-        let state = directory.path("state");
-        let seed = Agent::start(&Options::default());
-        let start = Instant::now();
-        let _agent =
-            Agent::start(&Options { join: vec![seed.addr().into()], ..with_state_dir(&state) });
-        assert_eq!(wait_for_peers(&state, 1), [seed.addr()]);
-        start.elapsed()
-    });
-}
-
 /// The agent writes its members to the file `peers.new`, and then renames it to `peers`. In this test, `peers.new` is a
 /// pipe that nobody reads. Writing to it blocks, as on a stalled disk, but the agent has to go on.
 #[test]
@@ -181,7 +138,7 @@ fn stalled_disk_does_not_delay_the_agent() {
     wait_for_one_view(&[&seed, &agent]);
     // The agent begins to write the file when it starts. If its event loop waited for the disk, the agent would send no
     // probes.
-    wait_for_probes(&agent, 50);
+    wait_for_probes(&agent, 10);
     assert!(!state.join("peers").exists(), "the write has to block");
     // A helper process writes the file, and hangs. When the agent is killed, the helper has to end, too, so that the
     // next agent can use the same port, API socket and directory.

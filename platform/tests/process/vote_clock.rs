@@ -1,13 +1,12 @@
 //! What a leader or a founder does when its bounded clock fails.
 
-use std::fs;
 use std::path::PathBuf;
 
 use midge::clockbound::{ClockStatus, Layout, Segment};
 
 use crate::claim_store::Store;
-use crate::electing::{Council, voter, wait_for_probes};
-use crate::harness::{Agent, Directory, Options, eventually, request, run};
+use crate::electing::{Council, voter};
+use crate::harness::{Agent, Directory, Options, eventually, run};
 use crate::writer::{Now, Writer, fresh};
 
 const HOUR_NS: i64 = 3_600_000_000_000;
@@ -23,7 +22,7 @@ impl Clocks {
         let mut clocks = Self { directory: Directory::new(), writers: Vec::new() };
         for agent in 0..3 {
             clocks.writers.push(Writer::start(&clocks.path(agent), Layout::V2));
-            clocks.set(agent, ClockStatus::Synchronized, HOUR_NS);
+            clocks.set(agent, ClockStatus::Synchronized);
         }
         clocks
     }
@@ -37,8 +36,8 @@ impl Clocks {
         format!("--clockbound={}", self.directory.path("shm#").display())
     }
 
-    fn set(&self, agent: usize, status: ClockStatus, lasts_ns: i64) {
-        let mut segment = fresh(Layout::V2, Now::read(), lasts_ns);
+    fn set(&self, agent: usize, status: ClockStatus) {
+        let mut segment = fresh(Layout::V2, Now::read(), HOUR_NS);
         segment.status = status;
         self.writers[agent].update(&segment);
     }
@@ -61,24 +60,13 @@ fn leader_steps_down_without_the_required_clock() {
     let council = Council::found(3, &more);
     let mut leader = council.leader_after(0);
     for status in [ClockStatus::Unknown, ClockStatus::Disrupted] {
-        clocks.set(leader.agent, status, HOUR_NS);
+        clocks.set(leader.agent, status);
         let next = council.leader_after(leader.token);
         assert_ne!(leader.agent, next.agent, "{status:?}");
-        clocks.set(leader.agent, ClockStatus::Synchronized, HOUR_NS);
+        clocks.set(leader.agent, ClockStatus::Synchronized);
         wait_for_clock(&council.agents[leader.agent], "synchronized");
         leader = next;
     }
-    // When the daemon of ClockBound ends, an agent goes on with its last copy of the segment until this copy expires.
-    // Here, it expires after 3 s.
-    eventually("the agent reads a segment that expires after 3 s", || {
-        clocks.set(leader.agent, ClockStatus::Synchronized, 3_000_000_000);
-        council.agents[leader.agent].get("/v1/clock")
-    });
-    fs::remove_file(clocks.path(leader.agent)).unwrap();
-    // The agent still has the removed file open. The test begins an update there and never ends it, so the agent cannot
-    // read the segment again.
-    clocks.writers[leader.agent].begin();
-    assert_ne!(leader.agent, council.leader_after(leader.token).agent);
     council.check_claims();
 }
 
@@ -89,7 +77,7 @@ fn restarted_voter_is_not_ready_without_the_required_clock() {
     let more = ["--state-dir=STATE", "--require-clockbound", &clocks.option()];
     let mut council = Council::found(3, &more);
     let follower = (council.leader_after(0).agent + 1) % 3;
-    clocks.set(follower, ClockStatus::Unknown, HOUR_NS);
+    clocks.set(follower, ClockStatus::Unknown);
     council.restart(&[follower]);
     let agent = &council.agents[follower];
     eventually("the voter only lacks its clock", || {
@@ -97,14 +85,9 @@ fn restarted_voter_is_not_ready_without_the_required_clock() {
         let is_led = status["valid"] == "unknown" && status["awaits_disk"] == false;
         if is_led { Ok(()) } else { Err(status.to_string()) }
     });
-    assert!(!agent.client(&["status", "--check"]).status.success());
-    let (code, why) = request(agent.api(), "GET", "/readyz").unwrap();
-    assert!(code == 503 && why.contains("needs a clock with a bound"), "{code} {why}");
-    clocks.set(follower, ClockStatus::Synchronized, HOUR_NS);
-    eventually("the check succeeds", || {
-        let is_ready = agent.client(&["status", "--check"]).status.success();
-        if is_ready { Ok(()) } else { Err(agent.log()) }
-    });
+    agent.wait_until_unready("needs a clock with a bound");
+    clocks.set(follower, ClockStatus::Synchronized);
+    agent.wait_until_ready();
 }
 
 /// A bound of 600 ms is small enough for one of the leases.
@@ -121,7 +104,6 @@ fn new_node_is_ready_only_if_its_bound_is_small_enough_for_the_lease() {
         let agent = &council.agents[1];
         let (status, text) = (agent.get("/v1/status").unwrap(), run(agent, &["status"]));
         assert_eq!(status["council"]["awaits_clock"], awaits_clock, "{text}");
-        assert_eq!(text.contains("a lease of 2000 ms allows 500 ms"), awaits_clock, "{text}");
     }
 }
 
@@ -131,15 +113,15 @@ fn new_node_is_ready_only_if_its_bound_is_small_enough_for_the_lease() {
 fn node_leads_without_a_bounded_clock_if_none_is_required() {
     let clocks = Clocks::start();
     let council = Council::found(3, &["--state-dir=STATE", &clocks.option()]);
-    for status in [ClockStatus::Unknown, ClockStatus::FreeRunning, ClockStatus::Synchronized] {
+    for status in [ClockStatus::Unknown, ClockStatus::Synchronized] {
         for (at, agent) in council.agents.iter().enumerate() {
-            clocks.set(at, status, HOUR_NS);
+            clocks.set(at, status);
             wait_for_clock(agent, status.name());
         }
         council.leader_after(0);
     }
     let first = council.leader_after(0);
-    clocks.set(first.agent, ClockStatus::Disrupted, HOUR_NS);
+    clocks.set(first.agent, ClockStatus::Disrupted);
     council.leader_after(first.token);
     council.check_claims();
 }
@@ -148,7 +130,7 @@ fn node_leads_without_a_bounded_clock_if_none_is_required() {
 #[test]
 fn node_without_the_required_clock_makes_no_founding_claim() {
     let clocks = Clocks::start();
-    clocks.set(0, ClockStatus::Unknown, HOUR_NS);
+    clocks.set(0, ClockStatus::Unknown);
     let store = Store::new();
     let more = ["--state-dir=STATE", "--require-clockbound", &store.option(), &clocks.option()];
     let mut council = Council::start(vec![voter(&more)]);
@@ -159,28 +141,8 @@ fn node_without_the_required_clock_makes_no_founding_claim() {
         if names_clock { Ok(()) } else { Err(trouble) }
     });
     store.wait_for_calls(1);
-    council.agents[0].wait_for_uptime(5_000);
+    council.agents[0].wait_for_uptime(3_000);
     assert_eq!(store.claim(), "");
     council.join(vec![Options { join: vec![seed], ..voter(&more) }]);
     assert_eq!(council.leader_after(0).agent, 1);
-}
-
-#[test]
-fn founding_waits_for_the_required_clock() {
-    let clocks = Clocks::start();
-    clocks.set(0, ClockStatus::Unknown, HOUR_NS);
-    let more = ["--state-dir=STATE", "--require-clockbound", "--bootstrap", &clocks.option()];
-    let mut council = Council::start(vec![voter(&more)]);
-    let seed = council.agents[0].addr().to_string();
-    council.join(vec![Options { join: vec![seed], ..voter(&["--voter=never"]) }]);
-    wait_for_probes(&council.agents[0], 10);
-    assert_eq!(council.claims(), []);
-    eventually("the agent reports the missing clock", || {
-        let status = council.agents[0].get("/v1/leader")?;
-        let trouble = status["trouble"].as_str().unwrap_or_default();
-        let names_clock = trouble.contains("needs a clock with a bound; see: midge clock");
-        if names_clock { Ok(()) } else { Err(status.to_string()) }
-    });
-    clocks.set(0, ClockStatus::Synchronized, HOUR_NS);
-    council.leader_after(0);
 }

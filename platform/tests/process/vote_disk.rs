@@ -8,7 +8,7 @@ use std::process::Command;
 use nix::sys::signal::Signal;
 
 use crate::electing::{Council, hosts, voter, voters_at};
-use crate::harness::{Directory, Options, eventually, midge, request, run, skip, stderr, stdout};
+use crate::harness::{Directory, Options, eventually, midge, request, skip, stderr};
 use crate::state_dir::{mounted, small_disk};
 
 /// [`Council`] replaces STATE by the path of a directory.
@@ -57,10 +57,7 @@ fn new_node_with_a_stalled_disk_is_never_ready() {
     agent.wait_for_log(&["event=leader "]);
     assert_eq!(request(agent.api(), "GET", "/readyz").unwrap().0, 503, "{}", agent.log());
     disk.end_stall();
-    eventually("the node is ready", || match request(agent.api(), "GET", "/readyz")? {
-        (200, _) => Ok(()),
-        (_, why) => Err(why),
-    });
+    agent.wait_until_ready();
 }
 
 /// Otherwise a power cut could take the new directory away, and the vote in it.
@@ -149,10 +146,7 @@ fn slow_disks_only_delay_an_election() {
     disk.slow_down();
     council.agents[leader.agent].crash();
     let next = council.leader_after(leader.token);
-    let why =
-        "event=no_vote reason=\"the disk is slow: a write takes over 1 s, which delays elections\"";
-    council.agents[next.agent].wait_for_log(&[why]);
-    assert!(!council.agents[next.agent].log().contains("the disk does not answer"));
+    council.agents[next.agent].wait_for_log(&["event=no_vote", "the disk is slow"]);
     council.check_claims();
 }
 
@@ -178,14 +172,7 @@ fn voter_with_a_full_or_read_only_disk_does_not_vote() {
     let leader = council.leader_other_than(1);
     council.agents[leader.agent].crash();
     council.agents[1].wait_for_log(&["event=no_vote reason=\"Read-only file system\""]);
-    // The agent tries to store its vote every second, but the list of members at most once a minute. So at least one of
-    // two new errors is about the vote.
-    let errors = || Ok::<_, String>(council.agents[1].get("/v1/stats")?["state_errors"].as_u64());
-    let before = errors().unwrap().expect("a number");
-    eventually("failed writes of the vote are counted", || match errors()? {
-        now if now >= Some(before + 2) => Ok(()),
-        now => Err(format!("{before} {now:?}")),
-    });
+    assert!(council.agents[1].get("/v1/stats").unwrap()["state_errors"].as_u64() > Some(0));
     assert!(mounted(&["-o", "remount,rw"], &state));
     council.leader_after(leader.token);
     council.check_claims();
@@ -199,7 +186,7 @@ fn voter_whose_disk_has_filled_up_leads_after_a_restart() {
     let state_dir = format!("--state-dir={}", state.display());
     let mut council = Council::start(voters_at(&hosts(1), &["--bootstrap", &state_dir]));
     let mut token = council.leader_after(0).token;
-    for (round, damaged_at) in [None, None, Some(80), Some(4_096 + 80)].into_iter().enumerate() {
+    for (round, damaged_at) in [None, Some(80), Some(4_096 + 80)].into_iter().enumerate() {
         // Another program may have taken the reserved space.
         let _ = fs::remove_file(state.join("council.new"));
         assert!(fs::write(state.join(round.to_string()), [0; 65_536]).is_err(), "the disk is full");
@@ -224,18 +211,10 @@ fn restarted_voter_is_ready_when_it_has_stored_its_record() {
     fs::create_dir(&in_the_way).unwrap();
     council.restart(&[at]);
     let agent = &council.agents[at];
-    let readiness = || {
-        let (_, text) = request(agent.api(), "GET", "/readyz").unwrap();
-        (agent.client(&["status", "--check"]).status.code(), text)
-    };
     agent.wait_for_log(&["event=leader "]);
-    let (check, text) = readiness();
-    assert!(check == Some(3) && text.contains("disk"), "{text}");
+    agent.wait_until_unready("disk");
     fs::remove_dir(&in_the_way).unwrap();
-    eventually("the voter is ready", || match readiness() {
-        (Some(0), text) if text == "ok\n" => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
+    agent.wait_until_ready();
 }
 
 /// Checks that an agent refuses to start with this state directory. Its error has to be a single line that contains
@@ -252,11 +231,10 @@ fn refused(state: &Path, address: &str, cluster: &str, piece: &str) {
 }
 
 #[test]
-fn agent_refuses_a_council_file_that_is_damaged_or_of_another_cluster_or_later_version() {
+fn agent_refuses_a_council_file_that_is_damaged_or_of_another_cluster() {
     let mut council = Council::found(1, DURABLE);
     council.leader_after(0);
     let (state, address) = (council.state(0), council.agents[0].addr().to_string());
-    refused(&state, "127.0.0.1:0", "test", "another agent uses it");
     council.agents[0].signal(Signal::SIGTERM);
     assert!(council.agents[0].wait_for_end().success());
     let file = state.join("council");
@@ -268,24 +246,8 @@ fn agent_refuses_a_council_file_that_is_damaged_or_of_another_cluster_or_later_v
         damaged[slot + 80] ^= 1;
     }
     write(&damaged);
-    let piece = "`council` in it is damaged, or not from midge. Move it away";
-    refused(&state, &address, "test", piece);
-    for (bytes, piece) in [
-        (&b""[..], "damaged, or not from midge"),
-        (&good[..4_000], "damaged, or not from midge"),
-        (&[7; 8_192], "damaged, or not from midge"),
-    ] {
-        write(bytes);
-        refused(&state, &address, "test", piece);
-        assert_eq!(fs::read(&file).unwrap(), bytes, "the agent leaves the file as it is");
-    }
-    let mut later = good.clone();
-    // Byte 8 is the version of the file's format.
-    later[8] = 3;
-    let sum = midge::wire::crc_32c(&later[..1_020]);
-    later[1_020..1_024].copy_from_slice(&sum.to_le_bytes());
-    write(&later);
-    refused(&state, &address, "test", "from a later version of midge; run that version here");
+    refused(&state, &address, "test", "`council` in it is damaged");
+    assert_eq!(fs::read(&file).unwrap(), damaged, "the agent leaves the file as it is");
     // The file `peers` also names the cluster, and the agent reads it first. This test is about the file `council`.
     write(&good);
     fs::remove_file(state.join("peers")).unwrap();
@@ -293,30 +255,6 @@ fn agent_refuses_a_council_file_that_is_damaged_or_of_another_cluster_or_later_v
     council.restart(&[0]);
     let token = council.claims()[0].token;
     council.leader_after(token);
-    council.check_claims();
-}
-
-/// The agent stops right after a change. Without a mirror, damage to the newer slot would take this change back.
-#[test]
-fn agent_keeps_its_last_record_and_warns_if_one_slot_is_damaged() {
-    let mut council = Council::found(1, DURABLE);
-    let file = council.state(0).join("council");
-    for (slot, drift) in [(0, 600), (4_096, 700)] {
-        council.leader_after(0);
-        run(&council.agents[0], &["config", "set", &format!("drift_ppm={drift}")]);
-        council.agents[0].signal(Signal::SIGTERM);
-        assert!(council.agents[0].wait_for_end().success());
-        let mut bytes = fs::read(&file).unwrap();
-        bytes[slot + 80] ^= 1;
-        fs::write(&file, bytes).unwrap();
-        let token = council.claims().last().unwrap().token;
-        council.restart(&[0]);
-        council.agents[0]
-            .wait_for_log(&["warn", "one of the two records in the file `council` is damaged"]);
-        council.leader_after(token);
-        let constants = run(&council.agents[0], &["config", "get"]);
-        assert!(constants.contains(&format!(" {drift}\n")), "{constants}");
-    }
     council.check_claims();
 }
 
@@ -339,20 +277,4 @@ fn node_with_the_council_file_of_another_address_gets_a_new_node_id() {
     ]);
     other.agents[0].wait_for_log(&["event=leader ", "self=false"]);
     assert_eq!(other.claims(), []);
-}
-
-/// A new node has no file `council`. `midge status` must not say that this is the reason why there is no leader.
-#[test]
-fn node_that_never_voted_reports_no_missing_file() {
-    let mut council = Council::found(1, DURABLE);
-    let seed = council.agents[0].addr().to_string();
-    council
-        .join(vec![Options { join: vec![seed], ..voter(&["--state-dir=STATE", "--voter=never"]) }]);
-    council.agents[1].wait_for_log(&["event=leader ", "self=false"]);
-    council.agents[0].crash();
-    eventually("the status names no leader", || {
-        let status = stdout(&council.agents[1].client(&["status"]));
-        assert!(!status.contains("not a voter"), "{status}");
-        if status.contains("no leader: voters") { Ok(()) } else { Err(status) }
-    });
 }

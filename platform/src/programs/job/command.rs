@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 use nix::errno::Errno;
 use nix::unistd::{Pid, read};
 
-use super::priority::Former;
+use super::priority::Priority;
 use crate::programs::child;
 use crate::sys::logger::complain;
 use crate::sys::os::{self, Reason, Strings};
@@ -83,14 +83,20 @@ impl Command<'_> {
     ///
     /// # Errors
     /// There is not enough memory, or there are too many processes.
-    pub(super) fn start(&self, wait_to_go: &OwnedFd, priority: Former) -> Result<Pid, Errno> {
+    pub(super) fn start(
+        &self,
+        wait_to_go: &OwnedFd,
+        priority: Option<Priority>,
+    ) -> Result<Pid, Errno> {
         // SAFETY: this process has one thread, and the child never returns.
         if let Some(pid) = unsafe { os::fork() }? {
             return Ok(pid);
         }
         // If the parent ends before it has written the byte, the kernel kills this child (see `os::fork`).
         let _ = read(wait_to_go, &mut [0]);
-        priority.restore();
+        if let Some(priority) = priority {
+            priority.set();
+        }
         let words: Vec<_> = self.words.collect();
         self.exit_because(child::execute(&words, self.variables, self.environment, &HIDDEN))
     }

@@ -14,7 +14,7 @@ use nix::sys::signal::{SigSet, Signal};
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::unistd::{Pid, getppid, getsid, pipe2, read, setsid, write};
 
-use super::priority::Former;
+use super::priority::Priority;
 use super::shared::Shared;
 use super::signals::{ENDING_SIGNALS, FOR_GROUP};
 use super::tree::{self, Children};
@@ -54,7 +54,7 @@ struct Guard<'a> {
 
 /// Runs the guard in this process, which is a copy of the wrapper. Both have the `lifelines`.
 pub(super) fn run(
-    command: (&Command<'_>, Former),
+    command: (&Command<'_>, Option<Priority>),
     lease: &mut dyn Lease,
     held: (u64, Certificate),
     signal_pipe: OwnedFd,
@@ -76,7 +76,7 @@ pub(super) fn run(
 }
 
 fn start_and_guard(
-    (command, priority): (&Command<'_>, Former),
+    (command, priority): (&Command<'_>, Option<Priority>),
     lease: &mut dyn Lease,
     held: (u64, Certificate),
     signal_pipe: OwnedFd,

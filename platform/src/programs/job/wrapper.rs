@@ -11,7 +11,7 @@ use nix::sys::mman::{MlockAllFlags, mlockall};
 use nix::sys::prctl::set_child_subreaper;
 use nix::unistd::{Pid, getpgid, pipe2, write};
 
-use super::priority::{self, Former};
+use super::priority::Priority;
 use super::shared::Shared;
 use super::signals::{FOR_GROUP, Received, Signals};
 use super::tree::Children;
@@ -39,8 +39,8 @@ pub(crate) struct Wrapper {
     pub(crate) signals: Signals,
     pub(crate) alarm: Alarm,
     shared: &'static Shared,
-    /// The priority for the command.
-    priority: Former,
+    /// The priority for the command; `None` = that of this process.
+    priority: Option<Priority>,
 }
 
 impl Wrapper {
@@ -59,7 +59,7 @@ impl Wrapper {
         }
         set_child_subreaper(true)?;
         let (signals, alarm, shared) = (Signals::new()?, Alarm::new()?, Shared::new()?);
-        Ok(Self { signals, alarm, shared, priority: priority::raise() })
+        Ok(Self { signals, alarm, shared, priority: Priority::raise() })
     }
 
     /// Whether the last [`run`](Self::run) has started its command.
