@@ -48,8 +48,8 @@ lint: ## formatting, clippy, shellcheck, documentation and dependencies
 		cargo fmt --check --manifest-path $$crate/Cargo.toml || exit; done
 	cargo clippy $(ALL) --all-targets --test sim --test model -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc $(ALL) --no-deps --lib
-	shellcheck .ci/run .ci/test .ci/static .ci/crash .ci/numbers deploy/midge-claim-gcs deploy/midge-claim-s3 \
-		deploy/midge-claim-configmap
+	shellcheck .ci/run .ci/test .ci/static .ci/crash .ci/numbers .ci/monitoring deploy/midge-claim-gcs \
+		deploy/midge-claim-s3 deploy/midge-claim-configmap
 	.ci/dependencies
 	.ci/service
 	.ci/numbers check

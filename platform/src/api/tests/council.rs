@@ -235,7 +235,7 @@ fn metrics_show_the_leader_and_the_voters() {
     }
 }
 
-/// The alert for a missing leader in `docs/metrics.md` relies on `midge_term` and `midge_leader_known`.
+/// The alert for a missing leader in `deploy/prometheus-rules.yml` relies on `midge_term` and `midge_leader_known`.
 #[test]
 fn restarted_member_without_a_vote_remembers_that_there_was_a_leader() {
     let mut cluster = started(2);
