@@ -10,6 +10,7 @@ TARGET_DIR := $(or $(CARGO_TARGET_DIR),$(CURDIR)/target)
 MUSL := $(shell uname -m)-unknown-linux-musl
 THUMB := thumbv7em-none-eabihf
 PEERS := $(TARGET_DIR)/peers
+ETCD_BIN ?= $(PEERS)/usr/bin/etcd
 FIRMWARE := $(TARGET_DIR)/$(THUMB)/release/firmware
 
 # Tests and benchmarks run the programs that are shipped.
@@ -44,7 +45,7 @@ test: ## all quick tests: units, the simulator, real processes
 lint: ## formatting, clippy, shellcheck, documentation and dependencies
 	@.ci/setup base lint
 	cargo fmt --all --check
-	for crate in size-report/firmware examples/cortex-m fuzz benches tests/official_clock; do \
+	for crate in size-report/firmware examples/cortex-m fuzz benches tests/official_clock tests/etcd_locks; do \
 		cargo fmt --check --manifest-path $$crate/Cargo.toml || exit; done
 	cargo clippy $(ALL) --all-targets --test sim --test model -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc $(ALL) --no-deps --lib
@@ -79,12 +80,12 @@ bench-peers: static ## compare with serf and foca (root)
 bench-etcd: static ## compare leaders with etcd (root)
 	@.ci/setup chaos etcd
 	cargo build --profile sim --package netlab --bin leaders
-	ETCD_BIN=$(PEERS)/usr/bin/etcd $(TARGET_DIR)/sim/leaders $(QUICK_FLAG)
+	ETCD_BIN=$(ETCD_BIN) $(TARGET_DIR)/sim/leaders $(QUICK_FLAG)
 
 bench-locks: static ## compare locks with etcd (root)
-	@.ci/setup chaos etcd
-	cargo build --profile sim --package netlab --bin locks
-	ETCD_BIN=$(PEERS)/usr/bin/etcd $(TARGET_DIR)/sim/locks $(QUICK_FLAG)
+	@.ci/setup chaos etcd grpc
+	cargo build --release --manifest-path tests/etcd_locks/Cargo.toml --target-dir $(TARGET_DIR)
+	ETCD_BIN=$(ETCD_BIN) $(TARGET_DIR)/release/etcd-locks $(QUICK_FLAG)
 
 doc: ## the documentation of both crates, in target/doc
 	@.ci/setup base

@@ -4,9 +4,13 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};
 use std::time::Duration;
 
-/// The port for clients.
-pub(crate) const CLIENT_PORT: u16 = 2379;
+const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
+
+/// Where clients reach a member.
+pub fn client_url(member: Ipv4Addr) -> String {
+    format!("http://{member}:{CLIENT_PORT}")
+}
 
 /// The arguments of one member, except for its data directory and [`initial_cluster`].
 pub(crate) fn arguments(address: Ipv4Addr) -> [String; 6] {
@@ -14,8 +18,8 @@ pub(crate) fn arguments(address: Ipv4Addr) -> [String; 6] {
         format!("--name={address}"),
         format!("--listen-peer-urls=http://{address}:{PEER_PORT}"),
         format!("--initial-advertise-peer-urls=http://{address}:{PEER_PORT}"),
-        format!("--listen-client-urls=http://{address}:{CLIENT_PORT}"),
-        format!("--advertise-client-urls=http://{address}:{CLIENT_PORT}"),
+        format!("--listen-client-urls={}", client_url(address)),
+        format!("--advertise-client-urls={}", client_url(address)),
         "--log-level=error".into(),
     ]
 }

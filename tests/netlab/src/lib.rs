@@ -9,7 +9,6 @@ pub mod claims;
 pub mod clocks;
 pub mod document;
 pub mod etcd;
-pub mod lock_client;
 mod network;
 pub mod runs;
 mod serf;

@@ -2,7 +2,7 @@
 //! memory they need while idle.
 //!
 //! ```text
-//! make bench-etcd            everything, about 6 minutes; writes docs/numbers.md
+//! make bench-etcd            everything, under 3 minutes; writes docs/numbers.md
 //! make bench-etcd QUICK=1    a smoke test of about a minute; writes nothing
 //! ```
 
@@ -28,7 +28,7 @@ struct Plan {
 }
 
 const FULL: Plan =
-    Plan { crashes: 20, settle: Duration::from_secs(20), idle: Duration::from_secs(120) };
+    Plan { crashes: 15, settle: Duration::from_secs(15), idle: Duration::from_secs(30) };
 const QUICK: Plan =
     Plan { crashes: 2, settle: Duration::from_secs(2), idle: Duration::from_secs(5) };
 

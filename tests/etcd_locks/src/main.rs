@@ -1,9 +1,13 @@
-//! Compares the locks of midge with those of etcd: three nodes each, in one run, with the same client.
+//! Compares the locks of midge with those of etcd: three nodes each, in one run.
 //!
 //! ```text
-//! make bench-locks            everything, about 5 minutes; writes docs/numbers.md
+//! make bench-locks            everything, under 3 minutes; writes docs/numbers.md
 //! make bench-locks QUICK=1    a smoke test of about a minute; writes nothing
 //! ```
+
+mod client;
+#[path = "../../../platform/benches/doors/connection.rs"]
+mod connection;
 
 use std::env;
 use std::error::Error;
@@ -13,9 +17,11 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use netlab::document::{self, median, program};
-use netlab::lock_client::LockClient;
 use netlab::voters::{NODES, Voters};
 use netlab::{Agent, Kind, Network, RunDirectory};
+
+use crate::client::{LockClient, TIMEOUT, lock_command};
+use crate::connection::Connection;
 
 type Outcome<T> = Result<T, Box<dyn Error>>;
 
@@ -32,20 +38,24 @@ const PAUSE: Duration = Duration::from_secs(5);
 struct Plan {
     /// How often one client takes and releases a free lock, on each node.
     pairs: usize,
+    /// How often a command runs with a lock, on each node.
+    commands: usize,
     /// For how long the clients take locks at the same time.
     length: Duration,
     /// How often each fault happens.
     faults: u32,
 }
 
-const FULL: Plan = Plan { pairs: 500, length: Duration::from_secs(10), faults: 5 };
-const QUICK: Plan = Plan { pairs: 50, length: Duration::from_secs(1), faults: 1 };
+const FULL: Plan = Plan { pairs: 500, commands: 30, length: Duration::from_secs(3), faults: 5 };
+const QUICK: Plan = Plan { pairs: 50, commands: 3, length: Duration::from_secs(1), faults: 1 };
 
 /// The figures of one program.
 #[derive(Default)]
 struct Figures {
     /// How long it takes one client to take and release a free lock.
     pairs: Vec<Duration>,
+    /// How long the command takes that runs `true` with a free lock.
+    commands: Vec<Duration>,
     /// How many locks 32 clients together take in a second, if each client takes a lock of its own.
     own_locks: f64,
     /// How often one lock is taken in a second, if 32 clients want it.
@@ -75,18 +85,17 @@ fn main() -> Outcome<()> {
     for (voters, figures) in both.iter().zip(&mut figures) {
         figures.measure_rates(voters, &plan)?;
     }
-    for round in 0..plan.faults {
-        for (voters, figures) in both.iter_mut().zip(&mut figures) {
-            figures.leader_killed.push(kill_leader(voters)?);
-            thread::sleep(PAUSE);
-            // A usual client of etcd renews its lease when a third of `TTL` has passed. So when the client dies, its
-            // last renewal was up to a third of `TTL` ago. Each round tests a different time in this range.
-            figures.holder_killed.push(kill_holder(voters, TTL / 3 * round / plan.faults)?);
-            thread::sleep(PAUSE);
-            if matches!(voters.kind, Kind::Midge(_)) {
-                figures.transferred.push(transfer(voters)?);
-            }
-        }
+    // After a fault, the nodes only wait for timers. So both programs can have their faults at the same time.
+    thread::scope(|scope| {
+        let threads = both.iter_mut().zip(&mut figures).map(|(voters, figures)| {
+            scope.spawn(|| figures.measure_faults(voters, &plan).map_err(|error| error.to_string()))
+        });
+        let threads: Vec<_> = threads.collect();
+        threads.into_iter().try_for_each(|thread| thread.join().expect("no client panics"))
+    })?;
+    for _ in 0..plan.faults {
+        figures[0].transferred.push(transfer(&both[0])?);
+        thread::sleep(Duration::from_secs(1));
     }
     figures.iter_mut().for_each(Figures::sort);
     let [midge, etcd] = &figures;
@@ -107,6 +116,9 @@ impl Figures {
         one_client(&voters.agents[0], 1)?;
         for agent in &voters.agents {
             self.pairs.extend(one_client(agent, plan.pairs)?);
+            for number in 0..plan.commands {
+                self.commands.push(run_command(agent, &format!("job-{number}"))?);
+            }
         }
         let names: Vec<String> = (0..CLIENTS).map(|number| format!("name{number:04}")).collect();
         self.own_locks = rate(&at_once(voters, &names, plan.length)?, plan.length);
@@ -117,9 +129,21 @@ impl Figures {
         Ok(())
     }
 
+    fn measure_faults(&mut self, voters: &mut Voters<'_>, plan: &Plan) -> Outcome<()> {
+        for round in 0..plan.faults {
+            self.leader_killed.push(kill_leader(voters)?);
+            thread::sleep(PAUSE);
+            // A usual client of etcd renews its lease when a third of `TTL` has passed. So when the client dies, its
+            // last renewal was up to a third of `TTL` ago. Each round tests a different time in this range.
+            self.holder_killed.push(kill_holder(voters, TTL / 3 * round / plan.faults)?);
+            thread::sleep(PAUSE);
+        }
+        Ok(())
+    }
+
     fn sort(&mut self) {
-        let Self { pairs, leader_killed, holder_killed, transferred, .. } = self;
-        for times in [pairs, leader_killed, holder_killed, transferred] {
+        let Self { pairs, commands, leader_killed, holder_killed, transferred, .. } = self;
+        for times in [pairs, commands, leader_killed, holder_killed, transferred] {
             times.sort_unstable();
         }
     }
@@ -140,6 +164,18 @@ fn one_client(agent: &Agent, times: usize) -> io::Result<Vec<Duration>> {
         taken.push(start.elapsed());
     }
     Ok(taken)
+}
+
+/// Runs `true` with a lock. Returns the time from the start of the command to its end.
+fn run_command(agent: &Agent, name: &str) -> Outcome<Duration> {
+    let mut command = lock_command(agent, name);
+    let start = Instant::now();
+    let status = command.status().map_err(|error| format!("{command:?}: {error}"))?;
+    if status.success() {
+        Ok(start.elapsed())
+    } else {
+        Err(format!("{command:?}: {status}").into())
+    }
 }
 
 /// For each name, one client takes and releases the lock again and again, until `length` is over. The clients are
@@ -172,7 +208,7 @@ fn at_once(voters: &Voters<'_>, names: &[String], length: Duration) -> io::Resul
 }
 
 /// Kills the leader. Returns how long it takes until a client gets a free lock. Meanwhile, another client holds a lock.
-/// With midge, it is an error if that client loses its lock.
+/// It is an error if that client loses its lock.
 fn kill_leader(voters: &mut Voters<'_>) -> Outcome<Duration> {
     let leader = voters.leader()?;
     let holder = &voters.agents[(leader + 1) % NODES];
@@ -184,7 +220,7 @@ fn kill_leader(voters: &mut Voters<'_>) -> Outcome<Duration> {
     let free = other.lock_with_retries("freename")?;
     let taken = start.elapsed();
     other.unlock("freename", &free)?;
-    if matches!(voters.kind, Kind::Midge(_)) && !holder.holds("heldname", &held) {
+    if !holder.holds("heldname", &held) {
         return Err("a client lost its lock because the leader was killed".into());
     }
     holder.unlock("heldname", &held)?;
@@ -216,7 +252,7 @@ fn kill_holder(voters: &mut Voters<'_>, after: Duration) -> Outcome<Duration> {
 /// that the client needed for one lock.
 fn transfer(voters: &Voters<'_>) -> Outcome<Duration> {
     let leader = voters.leader()?;
-    let mut operator = LockClient::connect(&voters.agents[leader], TTL)?;
+    let mut operator = Connection::open(voters.agents[leader].socket(), Some(TIMEOUT))?;
     thread::scope(|scope| {
         let client = scope.spawn(|| one_client(&voters.agents[(leader + 1) % NODES], 2_000));
         thread::sleep(Duration::from_millis(20));
@@ -249,14 +285,14 @@ fn table(midge: &Figures, etcd: &Figures) -> String {
     let mut row = |what: &str, midge: &str, etcd: &str, factor: String| {
         let _ = writeln!(text, "| {what} | {midge} | {etcd} | {factor} |");
     };
-    let [one, other] = [midge, etcd].map(|of| median(&of.pairs));
-    let factor = ratio(other.as_secs_f64(), one.as_secs_f64());
-    row(
-        "one client takes and releases a free lock",
-        &milliseconds(one),
-        &milliseconds(other),
-        factor,
-    );
+    for (what, one, other) in [
+        ("one client takes and releases a free lock", &midge.pairs, &etcd.pairs),
+        ("`midge lock NAME -- true`, `etcdctl lock NAME true`", &midge.commands, &etcd.commands),
+    ] {
+        let (one, other) = (median(one), median(other));
+        let factor = ratio(other.as_secs_f64(), one.as_secs_f64());
+        row(what, &milliseconds(one), &milliseconds(other), factor);
+    }
     let rate = |rate: f64| format!("{rate:.0}/s");
     let factor = ratio(midge.own_locks, etcd.own_locks);
     row(
