@@ -87,6 +87,9 @@ bench-locks: static ## compare locks with etcd (root)
 	cargo build --release --manifest-path tests/etcd_locks/Cargo.toml --target-dir $(TARGET_DIR)
 	ETCD_BIN=$(ETCD_BIN) $(TARGET_DIR)/release/etcd-locks $(QUICK_FLAG)
 
+bench-doors: static ## time each feature by command line, HTTP and Rust
+	cargo bench --package midge-agent --bench doors
+
 doc: ## the documentation of both crates, in target/doc
 	@.ci/setup base
 	cargo doc --package midge --package midge-agent --no-deps --lib
