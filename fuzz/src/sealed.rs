@@ -1,5 +1,5 @@
 //! Seals and opens datagrams with the one key that all fuzzed nodes share. [`seal`] does not call the sealing code of
-//! midge, but only its cipher. So it can also seal datagrams that no node would send. Section 1.12 of `docs/wire.md`
+//! midge, but only its cipher. So it can also seal datagrams that no node would send. `docs/wire.md`
 //! has the format.
 
 use midge::Address;

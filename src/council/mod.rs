@@ -16,6 +16,7 @@
 
 mod announcement;
 mod claim;
+mod clock;
 mod configuration;
 mod constants;
 mod departure;
@@ -26,11 +27,13 @@ mod lease;
 mod members;
 mod message;
 mod record;
+mod reports;
 mod requests;
 mod rules;
 mod section;
 mod steward;
 mod term;
+mod view;
 mod voters;
 
 pub(crate) use announcement::Elected;
@@ -38,6 +41,7 @@ pub use announcement::{Announcement, Word};
 use announcement::{Announcements, Finding};
 use claim::Claim;
 pub use claim::ClaimCall;
+pub(crate) use clock::{Clock, Reading};
 pub use configuration::{Configuration, Voter, Voters};
 pub use constants::{CLAIM_LEASE_MS, Changes, Constants, PROMISE_MS_MAX};
 use departure::Departure;
@@ -49,12 +53,14 @@ pub use lease::{LeaseEnd, NO_TRUE_TIME, Now, Promise};
 pub use members::{JOB_TAG, JOB_TAG_DELAY, may_vote};
 pub use message::{Ack, Append, Beat, Body, Message, Mood, Report, Standing};
 pub use record::{Record, State};
+pub(crate) use reports::Reports;
 use requests::Requests;
 pub use requests::{Answered, Ask, LeaderRequest, REQUEST_TIMEOUT, Reply};
 pub use rules::{Rule, Rules};
 pub use section::Section;
 use steward::Steward;
 pub use term::{CouncilId, NOBODY, Term, Version};
+pub use view::{Leadership, Validity, VoterStatus};
 
 use crate::address::Address;
 use crate::config::Config;

@@ -3,24 +3,93 @@
 //! Another node sends a token to this address, and the new node returns the token. The token is a keyed hash of the
 //! address and the time, so nobody has to store it.
 
-use super::incarnation::State;
-use super::row::{Flags, Row, Slot};
-use super::state::introductions::{QueuedReply, Reply};
-use super::state::joining::DELAY_MAX;
-use super::state::random::TOKEN_TIME;
+use heapless::Deque;
+
+use super::join::DELAY_MAX;
+use super::random::TOKEN_TIME;
 use super::swim::Swim;
+use super::table::{Flags, Row, Slot};
 use super::timers::Timer;
 use super::view::Member;
 use crate::address::Address;
 use crate::config::short_name;
 use crate::event::Event;
-use crate::limits::HELLOS_PER_PERIOD;
+use crate::incarnation::State;
+use crate::limits::{HELLOS_PER_PERIOD, REPLIES};
 use crate::reject::Reject;
 use crate::seal::{Seal, Sealing};
-use crate::time::Duration;
+use crate::time::{Duration, Instant};
 use crate::wire::{
-    Challenge, Details, Form, Header, Hello, LongDetails, Mood, Outgoing, Refusal, Refused, Token,
+    Builder, Challenge, Details, Form, Header, Hello, LongDetails, Mood, Outgoing, Page, Refusal,
+    Refused, Token, kind,
 };
+
+#[derive(Debug)]
+pub(super) struct Introductions {
+    replies: Deque<QueuedReply, REPLIES>,
+    /// How many challenges this node has answered with a hello in the current protocol period.
+    pub(super) hellos: u8,
+    /// Whether each datagram of this node contains its advertised address. Receivers need this if the source address is
+    /// another one, for example behind a NAT.
+    pub(super) sends_advertised: bool,
+    /// The member that has sent new details most recently.
+    last_with_new_details: Option<Slot>,
+    /// Two nodes that use the same address refute each other. To limit this traffic, this node does not refute the
+    /// other one before this instant.
+    pub(super) refute_other_node_after: Instant,
+    /// Whether an earlier life at this address may have had the incarnation of this node. A node without a clock begins
+    /// each life with the same incarnation.
+    pub(super) may_repeat_incarnation: bool,
+    /// The member that has most recently begun to get another key than the one in use.
+    pub(super) last_with_other_key: Option<Slot>,
+}
+
+impl Introductions {
+    pub(super) const NONE: Self = Self {
+        replies: Deque::new(),
+        hellos: 0,
+        sends_advertised: false,
+        last_with_new_details: None,
+        refute_other_node_after: Instant::ZERO,
+        may_repeat_incarnation: false,
+        last_with_other_key: None,
+    };
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct QueuedReply {
+    pub(super) to: Address,
+    /// A longer reply is not sent. A challenge or a refusal must not be longer than the datagram that it answers.
+    /// Otherwise, an attacker could amplify traffic with a forged source address.
+    pub(super) max_bytes: u16,
+    /// See [`Outgoing::form`](crate::wire::Outgoing::form).
+    pub(super) form: Option<Form>,
+    pub(super) reply: Reply,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Reply {
+    Hello {
+        echo: Option<Token>,
+    },
+    /// A hello without an echo under the key of the reply's form, and under each later one.
+    HellosUnderEachKey,
+    Challenge {
+        echo: Option<Token>,
+        observed: Option<Address>,
+    },
+    /// `ack` answers a ping in the refused datagram, so that the sender does not suspect this node.
+    Refused {
+        refused: Refused,
+        ack: Option<Token>,
+    },
+    /// Rows of the member table, from row `first` on. The page contains the rows of bucket b if bit b of `buckets` is
+    /// set.
+    Page {
+        buckets: u64,
+        first: u16,
+    },
+}
 
 /// The sender of a datagram.
 #[derive(Clone, Copy, Debug)]
@@ -66,7 +135,7 @@ impl<const N: usize> Swim<N> {
 
     /// The address whose token goes into a first hello to `to`. This node does not remember the addresses of
     /// [`contact`](Self::contact). So they share a token, which proves no address.
-    pub(super) fn owner_of_first_token(&self, to: &Address) -> Address {
+    fn owner_of_first_token(&self, to: &Address) -> Address {
         let is_known = self.find(to).is_some() || self.joining.seeds.contains(to);
         if is_known { *to } else { Address::NONE }
     }
@@ -373,5 +442,125 @@ impl<const N: usize> Swim<N> {
             let reason = refused.reason;
             self.notices.report_rarely(self.now, Event::Refused { by: *by, reason });
         }
+    }
+
+    fn encode_queued_hello(&mut self, out: &mut Outgoing<'_>, to: &Address, echo: Option<Token>) {
+        let owner = if echo.is_none() { self.owner_of_first_token(to) } else { *to };
+        self.encode_hello_with(out, to, self.token_for(&owner), echo);
+    }
+
+    pub(super) fn encode_reply(&mut self, out: &mut Outgoing<'_>) -> bool {
+        // The queue has no room for a whole round.
+        if self.introductions.replies.is_empty()
+            && let Some(seed) = self.joining.take_due_seed()
+        {
+            self.send_first_hello(&seed);
+        }
+        while let Some(QueuedReply { to, max_bytes, form, reply }) =
+            self.introductions.replies.pop_front()
+        {
+            out.form = form;
+            match reply {
+                Reply::Hello { echo } => self.encode_queued_hello(out, &to, echo),
+                Reply::HellosUnderEachKey => {
+                    self.encode_queued_hello(out, &to, None);
+                    if let Some(Form::Sealed { key_offset }) = form {
+                        self.queue_hellos(&to, key_offset + 1);
+                    }
+                }
+                Reply::Challenge { echo, observed } => {
+                    let token = self.token_for(&to);
+                    // A challenge that is too long goes without the observed address. If it has no echo, it goes
+                    // without the advertised one.
+                    for (announce, observed) in [(true, observed), (echo.is_some(), None)] {
+                        self.start(out, &to, announce, false);
+                        Challenge { token, echo, observed }.encode(&mut out.builder);
+                        if out.builder.len() <= usize::from(max_bytes) {
+                            break;
+                        }
+                    }
+                }
+                Reply::Refused { refused, ack } => {
+                    self.start(out, &to, false, false);
+                    if let Some(number) = ack {
+                        out.builder.push_section(kind::ACK, &number);
+                    }
+                    refused.encode(&mut out.builder);
+                }
+                Reply::Page { buckets, first } => {
+                    self.start(out, &to, false, false);
+                    let rows = |b: &mut Builder<'_>| self.encode_rows(b, buckets, first);
+                    Page::encode(&mut out.builder, buckets, first, rows);
+                }
+            }
+            if out.builder.len() <= usize::from(max_bytes) {
+                return true;
+            }
+            // The reply is too long, and is dropped. The next datagram uses `out`, too, and must not inherit the form.
+            out.form = None;
+        }
+        false
+    }
+
+    pub(super) fn encode_hello(&mut self, out: &mut Outgoing<'_>, to: &Address) {
+        self.encode_hello_with(out, to, self.token_for(to), None);
+    }
+
+    /// Encodes a hello. If a ping to the same address has no answer yet, adds this ping. The receiver may have ignored
+    /// the ping before, because it did not know this node.
+    fn encode_hello_with(
+        &mut self,
+        out: &mut Outgoing<'_>,
+        to: &Address,
+        token: Token,
+        echo: Option<Token>,
+    ) {
+        // With an echo, this hello answers a challenge. If this node has no row for the challenger, it asks for a hello
+        // in return.
+        self.start(out, to, true, echo.is_some() && self.find(to).is_none());
+        self.encode_details(out, Some((token, echo)));
+        if let Some(number) = self.pending_ping(to).or_else(|| self.relays.pending(to)) {
+            out.builder.push_section(kind::PING, &number);
+        }
+        // The echo verifies this node, so the receiver also accepts the rumours in this datagram.
+        if let Some(slot) = self.find(to).filter(|_| echo.is_some()) {
+            self.encode_rumours(out, slot, true);
+        }
+    }
+
+    /// The token for a node at this address. It becomes invalid when `contact_number` changes.
+    pub(super) fn token_for(&self, address: &Address) -> Token {
+        self.random.token_for(self.now, address, self.contact_number(address))
+    }
+
+    /// Whether the token belongs to this address, and is still valid.
+    pub(super) fn is_token_of(&self, token: Option<Token>, address: &Address) -> bool {
+        token.is_some()
+            && self.random.is_token_of(self.now, token, address, self.contact_number(address))
+    }
+
+    /// The tokens for this address depend on this number, which changes with the session and the epoch of the member.
+    /// With each of these changes, this node forgets which datagrams it has accepted from the member. An attacker still
+    /// cannot use a recorded introduction, because the change has made its token invalid.
+    ///
+    /// While the address has no row, the number changes whenever any row is removed, because that row may have had this
+    /// address.
+    fn contact_number(&self, address: &Address) -> u64 {
+        if self.envelope.sealing().is_none() {
+            return 0;
+        }
+        let Some(slot) = self.find(address) else { return !u64::from(self.table.removal_count) };
+        let row = self.row(slot);
+        row.session.number() ^ row.incarnation.epoch
+    }
+
+    /// See [`Node::advertise_always`](crate::Node::advertise_always).
+    pub(crate) const fn advertise_always(&mut self) {
+        self.introductions.sends_advertised = true;
+    }
+
+    /// Returns the member that has most recently sent new details. `None` if no member has done so since the last call.
+    pub(crate) fn take_introduced(&mut self) -> Option<Address> {
+        self.introductions.last_with_new_details.take().map(|slot| self.row(slot).address)
     }
 }

@@ -1,23 +1,376 @@
-//! The probe cycle: a ping, then pings through helpers, then a suspicion (SWIM section 3.1, Lifeguard section IV-A).
+//! The probe cycle: a ping, then pings through helpers, then a suspicion (SWIM section 3.1, Lifeguard section IV-A). Also
+//! this node's health, and the pings that it relays for others.
 
-use super::incarnation::State;
-use super::row::{Flags, Slot};
-use super::state::introductions::Reply;
-use super::state::probing::Stage;
+use super::introduce::Reply;
 use super::swim::Swim;
+use super::table::{Flags, Slot};
 use super::timers::Timer;
 use crate::address::Address;
-use crate::limits::HELPERS;
+use crate::incarnation::State;
+use crate::limits::{HEALTH_MAX, HELPERS, RELAYS};
+use crate::seal::Sealing;
 use crate::time::{Duration, Instant};
-use crate::wire::Token;
+use crate::wire::{Outgoing, PingReq, Token, kind};
+
+/// How many failed probes this node remembers, to recognise late answers.
+pub(super) const REMEMBERED: usize = 8;
+
+/// The time-out of pings until a round trip has been measured.
+const TIMEOUT_FIRST: Duration = Duration::from_millis(200);
+const TIMEOUT_MIN: Duration = Duration::from_millis(100);
 
 /// The worst health score that missing answers alone can cause. They do not prove that this node is slow, because the
 /// other members may have crashed.
 const HEALTH_OF_SILENCE: u8 = 2;
 
+#[derive(Debug)]
+pub(super) struct Health {
+    /// Lifeguard's local health multiplier; 0 is good.
+    pub(super) score: u8,
+    /// When this node last received a late answer, or woke up from a pause.
+    pub(super) slow_at: Option<Instant>,
+    /// The last period in which this node's health got worse because others suspected it.
+    pub(super) suspected_period: Option<u16>,
+    /// When this node last received a datagram from a member, or a refusal from a seed. Challenges do not count. After
+    /// a pause of this node, this is the end of the pause, so that the pause does not count as silence of the members.
+    pub(super) last_received: Option<Instant>,
+    /// The sender of the last datagram that was not a challenge.
+    pub(super) last_sender: Option<Slot>,
+    /// Whether this node has reported that no member answers, and has received no answer since.
+    pub(super) is_isolated: bool,
+}
+
+impl Health {
+    pub(super) const GOOD: Self = Self {
+        score: 0,
+        slow_at: None,
+        suspected_period: None,
+        last_received: None,
+        last_sender: None,
+        is_isolated: false,
+    };
+
+    pub(super) fn change(&mut self, worse: u8, better: u8) {
+        let score = self.score.saturating_sub(better).saturating_add(worse);
+        self.score = score.min(HEALTH_MAX);
+    }
+
+    /// Extends a time-out. The worse this node's health is, the longer it waits for others.
+    pub(super) fn stretch(&self, span: Duration) -> Duration {
+        span.times(u32::from(self.score) + 1)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Probing {
+    pub(super) probe: Probe,
+    /// Whether the last probe has failed.
+    pub(super) has_last_probe_failed: bool,
+    /// See [`Swim::watch`](crate::Swim::watch).
+    leader: Address,
+    doubts_leader: bool,
+    pub(super) round_trip: RoundTrip,
+    /// The numbers of the probes that failed most recently. If an answer to one of them still arrives, this node or its
+    /// network is slow.
+    failed: [Option<Token>; REMEMBERED],
+    next_failed: u8,
+}
+
+impl Probing {
+    pub(super) const NONE: Self = Self {
+        probe: Probe::NONE,
+        has_last_probe_failed: false,
+        leader: Address::NONE,
+        doubts_leader: false,
+        round_trip: RoundTrip::UNKNOWN,
+        failed: [None; REMEMBERED],
+        next_failed: 0,
+    };
+
+    fn record_failure(&mut self) {
+        self.has_last_probe_failed = true;
+        self.failed[usize::from(self.next_failed) % REMEMBERED] = Some(self.probe.number);
+        self.next_failed = self.next_failed.wrapping_add(1);
+    }
+
+    /// Returns `true` if `number` comes from a late answer to a failed probe. Only the first late answer to each probe
+    /// counts.
+    fn take_failed_probe(&mut self, number: Token) -> bool {
+        // The target answers with the number of the probe, and a helper with the converted number.
+        let numbers = [Some(number), Some(convert_number(number))];
+        let probe = self.failed.iter_mut().find(|failed| numbers.contains(failed));
+        probe.is_some_and(|probe| probe.take().is_some())
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    Idle,
+    /// The target was pinged.
+    Direct,
+    /// No ack came in time. This node pings the target again, and asks helpers to ping it, too.
+    Indirect,
+}
+
+#[derive(Debug)]
+pub(super) struct Probe {
+    pub(super) stage: Stage,
+    pub(super) target: Address,
+    /// The number in this node's pings, and in the target's acks.
+    pub(super) number: Token,
+    ping_queued: bool,
+    /// When the first ping was sent, to measure the round trip. `None` if the datagram also had a hello: the target
+    /// sends a challenge before the ack, so the ack takes longer.
+    pub(super) sent: Option<Instant>,
+    pub(super) helpers: [Address; HELPERS],
+    helper_count: u8,
+    /// Bit `i`: the request to helper `i` waits to be sent.
+    requests_queued: u8,
+    /// Bit `i`: helper `i` has sent a nack.
+    nacked: u8,
+    /// When the second ping times out. The probe does not fail earlier, even if all helpers have sent nacks.
+    second_ping_until: Instant,
+}
+
+/// Converts the number of a probe's pings to the number of its requests to helpers, or back. An ack with the number of
+/// the pings proves that it comes from the target, so the acks of helpers must have another number.
+const fn convert_number(Token([first, others @ ..]): Token) -> Token {
+    let [second, third, fourth] = others;
+    Token([first ^ 1, second, third, fourth])
+}
+
+impl Probe {
+    pub(super) const NONE: Self = Self {
+        stage: Stage::Idle,
+        target: Address::NONE,
+        number: Token([0; 4]),
+        ping_queued: false,
+        sent: None,
+        helpers: [Address::NONE; HELPERS],
+        helper_count: 0,
+        requests_queued: 0,
+        nacked: 0,
+        second_ping_until: Instant::ZERO,
+    };
+
+    pub(super) fn request_number(&self) -> Token {
+        convert_number(self.number)
+    }
+
+    #[inline(never)]
+    pub(super) fn end(&mut self) {
+        *self = Self::NONE;
+    }
+
+    #[inline(never)]
+    pub(super) fn start(&mut self, target: &Address, number: Token) {
+        self.stage = Stage::Direct;
+        self.target = *target;
+        self.number = number;
+        self.ping_queued = true;
+    }
+
+    #[inline(never)]
+    fn add_helper(&mut self, helper: &Address) {
+        if let Some(place) = self.helpers.get_mut(usize::from(self.helper_count)) {
+            *place = *helper;
+            self.requests_queued |= 1 << self.helper_count;
+            self.helper_count += 1;
+        }
+    }
+}
+
+/// The smoothed round trip and its variation (RFC 6298 section 2).
+#[derive(Debug)]
+pub(super) struct RoundTrip {
+    smoothed_us: u32,
+    variation_us: u32,
+}
+
+impl RoundTrip {
+    const UNKNOWN: Self = Self { smoothed_us: 0, variation_us: 0 };
+
+    pub(super) const fn smoothed_us(&self) -> u32 {
+        self.smoothed_us
+    }
+
+    fn measure(&mut self, sample_us: u32) {
+        let sample_us = sample_us.max(1);
+        if self.smoothed_us == 0 {
+            *self = Self { smoothed_us: sample_us, variation_us: sample_us / 2 };
+            return;
+        }
+        let error_us = self.smoothed_us.abs_diff(sample_us);
+        self.variation_us = self.variation_us - self.variation_us / 4 + error_us / 4;
+        self.smoothed_us = (self.smoothed_us - self.smoothed_us / 8 + sample_us / 8).max(1);
+    }
+
+    /// How long to wait for an ack: at least 100 ms, but never more than half a period.
+    pub(super) fn timeout(&self, period: Duration) -> Duration {
+        let wanted = if self.smoothed_us == 0 {
+            TIMEOUT_FIRST
+        } else {
+            Duration::from_micros(u64::from(self.smoothed_us) + 4 * u64::from(self.variation_us))
+        };
+        wanted.max(TIMEOUT_MIN).min(period.scale(1, 2))
+    }
+}
+
+/// The progress of a relay. The ping goes to the target. The ack or nack goes to the requester.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum RelayStage {
+    Free,
+    PingQueued,
+    /// The ping was sent, and the target has not answered yet.
+    Waiting,
+    AckQueued,
+    NackQueued,
+    /// The nack was sent. For one period, this node remembers that the target has not answered.
+    Missed,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Relay {
+    stage: RelayStage,
+    requester: Address,
+    /// The number of the `ping-req`. The ack or nack to the requester repeats it.
+    request_number: Token,
+    target: Address,
+    /// The number of this node's ping to the target.
+    number: Token,
+    /// When the target's time to answer ends. After a time-out: when this node forgets that the target has not
+    /// answered.
+    deadline: Instant,
+}
+
+impl Relay {
+    const FREE: Self = Self {
+        stage: RelayStage::Free,
+        requester: Address::NONE,
+        request_number: Token([0; 4]),
+        target: Address::NONE,
+        number: Token([0; 4]),
+        deadline: Instant::ZERO,
+    };
+
+    /// Takes the queued section, and returns its receiver, type and number.
+    fn take_queued(&mut self) -> Option<(Address, u8, Token)> {
+        let (next, queued) = match self.stage {
+            RelayStage::PingQueued => (RelayStage::Waiting, (self.target, kind::PING, self.number)),
+            RelayStage::AckQueued => {
+                (RelayStage::Free, (self.requester, kind::ACK, self.request_number))
+            }
+            RelayStage::NackQueued => {
+                (RelayStage::Missed, (self.requester, kind::NACK, self.request_number))
+            }
+            RelayStage::Free | RelayStage::Waiting | RelayStage::Missed => return None,
+        };
+        self.stage = next;
+        Some(queued)
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Relays {
+    places: [Relay; RELAYS],
+    /// Whether a relay may have a section to send. If not, [`next_queued`](Self::next_queued) does not search.
+    has_queued: bool,
+}
+
+impl Relays {
+    pub(super) const NONE: Self = Self { places: [Relay::FREE; RELAYS], has_queued: false };
+
+    /// Adds a request. The target has to answer within `wait`. If this node does not know the target, `wait` is `None`,
+    /// and the requester gets a nack at once. Returns `false` if there is no room.
+    pub(super) fn add(
+        &mut self,
+        now: Instant,
+        requester: &Address,
+        request: &PingReq,
+        number: Token,
+        wait: Option<Duration>,
+    ) -> bool {
+        // If no place is free, the request replaces one whose nack was already sent.
+        let free = self.places.iter().position(|relay| relay.stage == RelayStage::Free);
+        let missed = || self.places.iter().position(|relay| relay.stage == RelayStage::Missed);
+        let Some(place) = free.or_else(missed).and_then(|at| self.places.get_mut(at)) else {
+            return false;
+        };
+        let PingReq { number: request_number, target } = *request;
+        *place = Relay {
+            stage: if wait.is_some() { RelayStage::PingQueued } else { RelayStage::NackQueued },
+            requester: *requester,
+            request_number,
+            target,
+            number,
+            deadline: now + wait.unwrap_or(Duration::ZERO),
+        };
+        self.has_queued = true;
+        true
+    }
+
+    /// The requester gets an ack even after the nack, because the target may only be distant.
+    pub(super) fn receive_ack(&mut self, from: &Address, number: Token) {
+        for relay in &mut self.places {
+            if relay.stage != RelayStage::Free && relay.number == number && relay.target == *from {
+                relay.stage = RelayStage::AckQueued;
+                self.has_queued = true;
+            }
+        }
+    }
+
+    /// If a target has not answered in time, queues a nack to the requester. For the time `remembered`, this node
+    /// remembers that the target has not answered.
+    pub(super) fn handle_timeout(&mut self, now: Instant, remembered: Duration) {
+        for relay in self.places.iter_mut().filter(|relay| relay.deadline <= now) {
+            match relay.stage {
+                RelayStage::PingQueued | RelayStage::Waiting => {
+                    relay.stage = RelayStage::NackQueued;
+                    self.has_queued = true;
+                    relay.deadline = now + remembered;
+                }
+                RelayStage::Missed => relay.stage = RelayStage::Free,
+                RelayStage::Free | RelayStage::AckQueued | RelayStage::NackQueued => {}
+            }
+        }
+    }
+
+    /// Whether this node has recently relayed a ping to this member, and got no answer in time.
+    pub(super) fn has_timed_out(&self, now: Instant, target: &Address) -> bool {
+        self.places.iter().any(|relay| {
+            let missed = matches!(relay.stage, RelayStage::NackQueued | RelayStage::Missed);
+            missed && relay.target == *target && relay.deadline > now
+        })
+    }
+
+    pub(super) fn poll_timeout(&self) -> Instant {
+        let timed = |relay: &&Relay| {
+            matches!(relay.stage, RelayStage::PingQueued | RelayStage::Waiting | RelayStage::Missed)
+        };
+        let deadlines = self.places.iter().filter(timed).map(|relay| relay.deadline);
+        deadlines.fold(Instant::FAR_FUTURE, Instant::min)
+    }
+
+    /// The number of a relayed ping that this address has not answered yet.
+    pub(super) fn pending(&self, to: &Address) -> Option<Token> {
+        let waiting = |r: &&Relay| r.stage == RelayStage::Waiting && r.target == *to;
+        self.places.iter().find(waiting).map(|relay| relay.number)
+    }
+
+    /// Takes the next queued section, and returns its receiver, type and number.
+    pub(super) fn next_queued(&mut self) -> Option<(Address, u8, Token)> {
+        if !self.has_queued {
+            return None;
+        }
+        let next = self.places.iter_mut().find_map(Relay::take_queued);
+        self.has_queued = next.is_some();
+        next
+    }
+}
+
 impl<const N: usize> Swim<N> {
     /// The time-out of a ping while this node's health is good.
-    pub(super) fn ping_timeout(&self) -> Duration {
+    fn ping_timeout(&self) -> Duration {
         self.probing.round_trip.timeout(self.setup.period)
     }
 
@@ -224,5 +577,102 @@ impl<const N: usize> Swim<N> {
     pub(super) fn pending_ping(&self, to: &Address) -> Option<Token> {
         let pending = self.probing.probe.stage != Stage::Idle && self.probing.probe.target == *to;
         pending.then_some(self.probing.probe.number)
+    }
+
+    pub(super) fn receive_ping_request(&mut self, requester: &Address, request: &PingReq) {
+        if request.target == self.own_row().address || request.target == *requester {
+            return;
+        }
+        // This node pings only members that it knows. For an unknown target, it sends a nack at once.
+        let is_known = self.find(&request.target).is_some();
+        let number = self.draw_token();
+        // If the target does not answer within `wait`, this node sends a nack. The nack has to reach the requester
+        // before the requester's period ends. So `wait` is 80% of the ping time-out, as in Lifeguard, but at most 40%
+        // of a period.
+        let wait = self.ping_timeout().scale(4, 5).min(self.setup.period.scale(2, 5));
+        if !self.relays.add(self.now, requester, request, number, is_known.then_some(wait)) {
+            self.stats.overflows = self.stats.overflows.wrapping_add(1);
+        }
+    }
+
+    pub(super) fn encode_ping(&mut self, out: &mut Outgoing<'_>) -> bool {
+        if !core::mem::take(&mut self.probing.probe.ping_queued) {
+            return false;
+        }
+        let target = self.probing.probe.target;
+        let Some(slot) = self.find(&target) else { return false };
+        if self.needs_introduction(slot) {
+            // The datagram of the hello also contains the ping. The target sends a challenge before the ack, so the
+            // round trip is not measured.
+            self.encode_hello(out, &target);
+            return true;
+        }
+        let session = &self.row(slot).session;
+        let is_plain = self.envelope.sealing() == Some(Sealing::Accept) && !session.is_known();
+        if is_plain || session.key_offset != 0 {
+            // The member may have the key in use by now. Then it answers this hello, and gets that key from then on.
+            self.introduce_to(slot);
+        }
+        if self.probing.probe.stage == Stage::Direct {
+            self.probing.probe.sent = Some(self.now);
+        }
+        self.start(out, &self.probing.probe.target, false, self.lacks_details(slot));
+        out.builder.push_section(kind::PING, &self.probing.probe.number);
+        self.encode_rumours(out, slot, true);
+        true
+    }
+
+    pub(super) fn encode_relay(&mut self, out: &mut Outgoing<'_>) -> bool {
+        let Some((to, kind, number)) = self.relays.next_queued() else { return false };
+        self.start(out, &to, false, false);
+        out.builder.push_section(kind, &number);
+        if let Some(slot) = self.find(&to) {
+            self.encode_rumours(out, slot, true);
+        }
+        true
+    }
+
+    pub(super) fn encode_ping_req(&mut self, out: &mut Outgoing<'_>) -> bool {
+        while self.probing.probe.requests_queued != 0 {
+            let at = self.probing.probe.requests_queued.trailing_zeros() as usize;
+            self.probing.probe.requests_queued &= self.probing.probe.requests_queued - 1;
+            let Some(to) = self.probing.probe.helpers.get(at) else { continue };
+            let Some(slot) = self.find(to) else { continue };
+            self.start(out, to, false, false);
+            let probe = &self.probing.probe;
+            let request = PingReq { number: probe.request_number(), target: probe.target };
+            request.encode(&mut out.builder);
+            self.encode_rumours(out, slot, true);
+            return true;
+        }
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timeout_follows_round_trips_between_100_ms_and_half_a_period() {
+        let second = Duration::from_secs(1);
+        let mut round_trip = RoundTrip::UNKNOWN;
+        assert_eq!(round_trip.timeout(second), Duration::from_millis(200));
+        assert_eq!(round_trip.timeout(Duration::from_millis(100)), Duration::from_millis(50));
+        for _ in 0..50 {
+            round_trip.measure(1_000);
+        }
+        assert_eq!(round_trip.timeout(second), Duration::from_millis(100));
+        for _ in 0..50 {
+            round_trip.measure(150_000);
+        }
+        let settled = round_trip.timeout(second).as_millis();
+        assert!((150..200).contains(&settled), "{settled}");
+        for sample in [1, 400_000].repeat(20) {
+            round_trip.measure(sample);
+        }
+        assert_eq!(round_trip.timeout(second), Duration::from_millis(500));
+        round_trip.measure(u32::MAX / 8);
+        assert_eq!(round_trip.timeout(second), Duration::from_millis(500));
     }
 }

@@ -4,24 +4,111 @@
 //! node *pulls* the other node's rows of this bucket, page by page. A joining node skips the comparison, and pulls the
 //! whole table of the other node.
 
-use super::row::Slot;
-use super::state::introductions::Reply;
-use super::state::reconciliation::{Pull, PullStage};
+use super::gossip::RUMOUR_ROOM;
+use super::introduce::Reply;
 use super::swim::Swim;
+use super::table::{Row, Slot};
 use crate::address::Address;
-use crate::wire::{Buckets, Page, PageRequest};
+use crate::limits::PULLS;
+use crate::time::Instant;
+use crate::wire::{Buckets, Builder, Outgoing, Page, PageRequest, Rumour};
 
 /// How many times this node sends a request that gets no answer.
 const TRIES: u8 = 3;
+
 /// If the tables differ while this node still has news to pass on, it waits this many periods before it reconciles.
 /// Gossip may remove the difference in this time.
 const POSTPONED_PERIODS: u32 = 3;
+
 /// Each pull that changes nothing doubles the wait before the next one from the same peer. The longest wait is
 /// `2^BACKOFF_MAX` periods.
 const BACKOFF_MAX: u8 = 6;
+
 /// After this many periods, this node gives up a pull. Otherwise, a hostile peer could send pages for ever.
 const PULL_PERIODS: u32 = 20;
 const ALL_BUCKETS: u64 = u64::MAX;
+
+#[derive(Debug)]
+pub(super) struct Reconciliation {
+    pulls: [Pull; PULLS],
+    /// Becomes `true` when this node has read the whole table of a peer, or when its own table has the same digest as a
+    /// peer's. After that, it stays `true`.
+    pub(super) is_synced: bool,
+    /// When the digest of a peer first differed from this node's. A peer with the same digest resets this to `None`.
+    mismatch_since: Option<Instant>,
+    /// If `is_synced` is `true`, this node starts no reconciliation before this instant.
+    next_at: Instant,
+    /// If the table has no room for a member, this node becomes partial. It stays partial until this instant, or longer
+    /// if the table is still full then. `None` = not partial.
+    pub(super) partial_until: Option<Instant>,
+}
+
+impl Reconciliation {
+    pub(super) const NONE: Self = Self {
+        pulls: [Pull::FREE; PULLS],
+        is_synced: false,
+        mismatch_since: None,
+        next_at: Instant::ZERO,
+        partial_until: None,
+    };
+
+    /// Whether this node is reading the table of a peer.
+    fn is_reading(&self) -> bool {
+        self.pulls.iter().any(|pull| pull.stage != PullStage::Free)
+    }
+
+    /// When this node next repeats a request, or gives it up.
+    pub(super) fn poll_timeout(&self) -> Instant {
+        let active = self.pulls.iter().filter(|pull| pull.stage != PullStage::Free);
+        active.map(|pull| pull.deadline).fold(Instant::FAR_FUTURE, Instant::min)
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PullStage {
+    /// This place in `pulls` is free.
+    Free,
+    /// This node sends the digests of its buckets, which are groups of rows. The first page of the answer names the
+    /// buckets that differ.
+    Offer,
+    /// This node requests the rows of some buckets, page by page.
+    Request,
+}
+
+/// How far this node has read the table of one peer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pull {
+    pub(super) stage: PullStage,
+    pub(super) peer: Address,
+    /// The buckets to read: bit 0 stands for bucket 0, and so on.
+    pub(super) buckets: u64,
+    /// Where the next page begins in the peer's table, as the previous page says; 0 for the first page.
+    pub(super) first: u16,
+    /// Whether this node still has to send the digests or the request.
+    is_queued: bool,
+    /// Whether a row from the peer has changed this node's table.
+    pub(super) changed: bool,
+    /// How many times this node has tried the current request.
+    tries: u8,
+    /// If no answer has arrived by this instant, this node repeats what it has sent, or gives up the pull.
+    pub(super) deadline: Instant,
+    /// After this instant, this node gives up the pull, even if the peer still sends pages.
+    pub(super) end: Instant,
+}
+
+impl Pull {
+    pub(super) const FREE: Self = Self {
+        stage: PullStage::Free,
+        peer: Address::NONE,
+        buckets: 0,
+        first: 0,
+        is_queued: false,
+        changed: false,
+        tries: 0,
+        deadline: Instant::ZERO,
+        end: Instant::ZERO,
+    };
+}
 
 impl<const N: usize> Swim<N> {
     /// Compares the digest in a member's datagram with that of this node. If they differ, starts a reconciliation,
@@ -190,5 +277,36 @@ impl<const N: usize> Swim<N> {
                 pull.deadline = deadline;
             }
         }
+    }
+
+    /// Appends the rows of these buckets, from the row `first` on. If not all of them fit, returns the row with which
+    /// the next page starts, otherwise 0.
+    pub(super) fn encode_rows(&self, builder: &mut Builder<'_>, buckets: u64, first: u16) -> u16 {
+        for (slot, row) in self.table.rows_from(usize::from(first)) {
+            if buckets >> row.bucket & 1 == 0 {
+                continue;
+            }
+            if builder.room() < RUMOUR_ROOM {
+                return slot.index() as u16;
+            }
+            let Row { address, incarnation, state, .. } = *row;
+            Rumour { address, incarnation, state, accuser: None }.encode(builder);
+        }
+        0
+    }
+
+    pub(super) fn encode_pull(&mut self, out: &mut Outgoing<'_>) -> bool {
+        let is_queued = |pull: &Pull| pull.stage != PullStage::Free && pull.is_queued;
+        let Some(at) = self.reconciliation.pulls.iter().position(is_queued) else { return false };
+        self.reconciliation.pulls[at].is_queued = false;
+        let pull = &self.reconciliation.pulls[at];
+        self.start(out, &pull.peer, false, false);
+        if pull.stage == PullStage::Offer {
+            Buckets::encode(&mut out.builder, self.table.digests());
+        } else {
+            let request = PageRequest { buckets: pull.buckets, first: pull.first };
+            request.encode(&mut out.builder);
+        }
+        true
     }
 }

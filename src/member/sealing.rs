@@ -5,24 +5,32 @@
 //! has proven that the session is its own. As a proof, the sender returns a token, or the number of a ping, that the
 //! receiver has sent to the sender's address. Without this proof, the receiver at most asks for it, with a hello or a
 //! challenge.
+//!
+//! A node seals with its key in use, unless the member refuses that key. It finds this out with a hello under each of its
+//! keys, because each answer comes under the key of the hello. The *offset* of a key says how many keys it comes after
+//! the one in use.
 
-use super::incarnation::State;
+use core::num::NonZeroU8;
+
 use super::introduce::Sender;
-use super::row::{Flags, Row, Slot};
-use super::rules::Rule;
 use super::swim::Swim;
+use super::table::{Flags, Row, Slot};
 use crate::address::Address;
 use crate::event::Event;
+use crate::incarnation::State;
 use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
+use crate::rules::RuleSet;
 use crate::seal::{
-    Keyring, Received, SESSION_BYTES, Sealer, Sealing, Session, Stamp, is_introduction, is_sealed,
+    Keyring, Received, SESSION_BYTES, Seal, Sealer, Sealing, Session, Stamp, is_introduction,
+    is_sealed,
 };
 use crate::time::{Duration, Instant};
 use crate::wire::{Form, Outgoing, Token};
 
 /// A node that sends only plain datagrams for this many periods counts as one without a key.
 const PERIODS_WITHOUT_A_KEY: u32 = 2;
+
 /// This node waits at most this long before it reports a node without a key, even if the periods are longer. `notices`
 /// forgets a source after a minute, so a longer wait could end without a report.
 const LONGEST_WITHOUT_A_KEY: Duration = Duration::from_secs(30);
@@ -30,6 +38,30 @@ const LONGEST_WITHOUT_A_KEY: Duration = Duration::from_secs(30);
 /// A node may repeat an introduction after a period, and after this time at the latest. Voters without a session ignore
 /// each other, so a lost hello would otherwise delay an election for a whole period.
 const LONGEST_INTRODUCTION_PAUSE: Duration = Duration::from_secs(1);
+
+/// A request counts as unanswered after two of these ticks. So the next heartbeat shows that.
+const TICK: Duration = Duration::from_millis(125);
+
+/// The count of ticks begins anew after this many, so that it fits into a `NonZeroU8`.
+const TICKS: u16 = 255;
+
+/// A rule of section 2.14 of `docs/wire.md`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Rule {
+    /// A node with several keys greets a member under each of them if that member does not answer a request.
+    GreetSilentMember,
+    /// A node greets a member whenever it cannot open what may be the answer to a request.
+    GreetAfterEachAnswer,
+}
+
+impl From<Rule> for u32 {
+    fn from(rule: Rule) -> Self {
+        rule as Self
+    }
+}
+
+/// Which of these rules hold. Only tests break some, to show that they are needed.
+pub(crate) type Rules = RuleSet<Rule>;
 
 /// Handles datagrams after their decryption.
 pub(crate) trait Receiver<const N: usize> {
@@ -240,32 +272,6 @@ impl<const N: usize> Swim<N> {
         is_proven
     }
 
-    /// The token for a node at this address. It becomes invalid when `contact_number` changes.
-    pub(crate) fn token_for(&self, address: &Address) -> Token {
-        self.random.token_for(self.now, address, self.contact_number(address))
-    }
-
-    /// Whether the token belongs to this address, and is still valid.
-    pub(super) fn is_token_of(&self, token: Option<Token>, address: &Address) -> bool {
-        token.is_some()
-            && self.random.is_token_of(self.now, token, address, self.contact_number(address))
-    }
-
-    /// The tokens for this address depend on this number, which changes with the session and the epoch of the member.
-    /// With each of these changes, this node forgets which datagrams it has accepted from the member. An attacker still
-    /// cannot use a recorded introduction, because the change has made its token invalid.
-    ///
-    /// While the address has no row, the number changes whenever any row is removed, because that row may have had this
-    /// address.
-    fn contact_number(&self, address: &Address) -> u64 {
-        if self.envelope.sealing().is_none() {
-            return 0;
-        }
-        let Some(slot) = self.find(address) else { return !u64::from(self.table.removal_count) };
-        let row = self.row(slot);
-        row.session.number() ^ row.incarnation.epoch
-    }
-
     /// Remembers the session and the number of a sealed datagram. The caller has verified its sender.
     pub(super) fn record_session(&mut self, slot: Slot, sender: &Sender<'_>) {
         let Some(seal) = &sender.seal else { return };
@@ -293,5 +299,66 @@ impl<const N: usize> Swim<N> {
         {
             self.end_probe();
         }
+    }
+
+    pub(super) fn key_count(&self) -> u8 {
+        self.keyring().map_or(0, |(keyring, _)| keyring.count())
+    }
+
+    /// Call this for each sealed request to a member. If an earlier request is still without an answer, the member may
+    /// refuse the key that it gets. Then this node greets it under each key. The member itself cannot always do so: it may
+    /// have forgotten this node, or not know its source address.
+    pub(super) fn note_request(&mut self, slot: Slot) {
+        let tick = self.setup.interval_number(self.now, TICK) % TICKS;
+        let stamp = NonZeroU8::MIN.saturating_add(tick as u8);
+        let since = *self.row_mut(slot).session.unanswered_since.get_or_insert(stamp);
+        let is_silent = (TICKS + u16::from(stamp.get()) - u16::from(since.get())) % TICKS >= 2;
+        if is_silent && self.key_count() >= 2 && self.rules.contains(Rule::GreetSilentMember) {
+            self.introduce_to(slot);
+        }
+    }
+
+    /// Learns from a verified datagram which key its sender accepts: a node accepts each key with which it seals.
+    fn note_key(&mut self, slot: Slot, seal: &Seal) {
+        let tick = self.setup.interval_number(self.now, TICK);
+        let [present, previous] = [tick, tick.wrapping_sub(1)].map(|tick| Some(Stamp::of(tick)));
+        let session = &mut self.row_mut(slot).session;
+        if seal.key_offset == 0 {
+            session.key_offset = 0;
+        }
+        // Other datagrams show only which key the member prefers. If they set a key, two nodes could copy an old one from
+        // each other for ever.
+        if !seal.is_introduction {
+            return;
+        }
+        // A member that accepts several keys answers the hellos under all of them at once. Anything earlier does not
+        // count: the member may have dropped the key in use since, and a leader has to find that out within its lease.
+        let accepts_own_key = [present, previous].contains(&session.introduced_with_own_key);
+        if seal.key_offset == 0 {
+            session.introduced_with_own_key = present;
+        } else if !accepts_own_key
+            && core::mem::replace(&mut session.key_offset, seal.key_offset) == 0
+        {
+            self.introductions.last_with_other_key = Some(slot);
+        }
+    }
+
+    /// Call this before the `new` keys replace the present ones. Each member keeps its key if this node does.
+    fn update_key_offsets(&mut self, new: &Keyring) {
+        let Some(old) = self.envelope.sealer().map(|sealer| &sealer.keyring) else { return };
+        for Row { session, .. } in self.table.rows_mut() {
+            if session.key_offset != 0 {
+                session.key_offset = new.offset_of(old.key_at(session.key_offset).0).unwrap_or(0);
+            }
+            if old.in_use() != new.in_use() {
+                session.introduced_with_own_key = None;
+            }
+        }
+    }
+
+    /// See [`Node::poll_member_with_other_key`](crate::Node::poll_member_with_other_key).
+    pub(crate) fn poll_member_with_other_key(&mut self) -> Option<Address> {
+        let slot = self.introductions.last_with_other_key.take()?;
+        Some(self.row(slot)).filter(|row| row.is_live()).map(|row| row.address)
     }
 }

@@ -1,4 +1,4 @@
-//! Encrypts and decrypts datagrams. Section 1.12 of `docs/wire.md` has the format.
+//! Encrypts and decrypts datagrams. `docs/wire.md` has the format.
 
 use core::num::NonZeroU64;
 

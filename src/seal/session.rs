@@ -1,4 +1,4 @@
-//! Recognises recordings, which are datagrams that an attacker sends again. `docs/wire.md` 2.14 has the rules.
+//! Recognises recordings, which are datagrams that an attacker sends again. `docs/wire.md` has the rules.
 
 use core::num::{NonZeroU8, NonZeroU64};
 

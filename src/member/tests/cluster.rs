@@ -6,7 +6,7 @@ use std::vec::Vec;
 use super::lone::{FIRST, LARGE, Lone, details, rumour, rumours};
 use super::world::{N, World, address};
 use crate::limits::MTU_BYTES;
-use crate::member::row::Flags;
+use crate::member::table::Flags;
 use crate::member::{Incarnation, State};
 use crate::wire::open;
 use crate::{Address, Change, ConfigError, Duration, Event, ForgetError, Instant, Reject};

@@ -7,7 +7,7 @@ use super::lone::{FIRST, LARGE, Lone, craft, rumour, rumours, sections};
 use super::world::address;
 use crate::limits::{ACCUSATIONS_PER_PERIOD, HELPERS};
 use crate::member::State;
-use crate::member::state::probing::Stage;
+use crate::member::probe::Stage;
 use crate::member::timers::Timer;
 use crate::wire::{Challenge, Header, Rumour, Section, Token, kind};
 use crate::{Address, Duration};

@@ -220,7 +220,7 @@ fn challenge_with_an_unusable_address_is_malformed() {
     }
 }
 
-/// `docs/wire.md` 1.6 lists the flags. Only the states suspect (1) and failed (2) can have an accuser.
+/// `docs/wire.md` lists the flags. Only the states suspect (1) and failed (2) can have an accuser.
 #[test]
 fn rumour_with_invalid_flags_is_malformed() {
     for flags in 0..=255_u8 {
@@ -458,7 +458,7 @@ fn long_tags(length: usize) -> String {
     tags + &"v".repeat(rest)
 }
 
-/// The echo byte of a hello is 1 if an echoed token follows, else 0 (`docs/wire.md` 1.6).
+/// The echo byte of a hello is 1 if an echoed token follows, else 0 (`docs/wire.md`).
 #[test]
 fn hello_with_a_wrong_echo_byte_uptime_or_length_is_malformed() {
     let details = details(1, 1, PERIOD, b"a", b"");

@@ -1,21 +1,25 @@
-//! Handles incoming datagrams.
+//! Handles incoming datagrams, and chooses the next outgoing one. The queues store only the reasons for datagrams, such as
+//! an ack that a member waits for. A datagram is encoded when the driver asks for it, so its content is up to date.
 
-use super::incarnation::State;
-use super::introduce::Sender;
-use super::row::{Arrival, Flags, Slot};
-use super::sealing::{self, Receiver};
-use super::state::introductions::Reply;
+use super::introduce::{Reply, Sender};
+use super::sealing::{Receiver, receive};
 use super::swim::Swim;
+use super::table::{Arrival, Flags, Slot};
 use crate::address::Address;
 use crate::event::Event;
+use crate::incarnation::State;
+use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
 use crate::seal::{Received, is_sealed};
 use crate::time::Instant;
-use crate::wire::{Datagram, Form, Header, Hello, Rumour, Section, Sections, kind};
+use crate::wire::{
+    Datagram, Form, Header, Hello, Outgoing, Rumour, Section, Sections, Transmit, kind,
+};
 
 /// The cost of a request for a page of the member table. All requests of a member together may cost at most
 /// [`REQUESTS_PER_PERIOD`](crate::limits::REQUESTS_PER_PERIOD) in a period.
 const COST_OF_PAGE: u8 = 1;
+
 /// The cost of any other request.
 const COST_OF_OTHERS: u8 = 16;
 
@@ -54,7 +58,7 @@ impl<const N: usize> Swim<N> {
         from: Address,
         bytes: &[u8],
     ) -> Result<(), Reject> {
-        sealing::receive(self, now, from, bytes)
+        receive(self, now, from, bytes)
     }
 
     /// Handles a datagram. Returns it if it has sections for other parts of the core, such as the council.
@@ -417,5 +421,143 @@ impl<const N: usize> Swim<N> {
         if is_outdated && self.now >= row.send_its_state_after {
             self.queue_datagram(slot, Flags::SEND_ITS_STATE);
         }
+    }
+
+    /// See [`Node::poll_transmit`](crate::Node::poll_transmit).
+    #[must_use]
+    pub fn poll_transmit(
+        &mut self,
+        now: Instant,
+        buffer: &mut [u8; MTU_BYTES],
+    ) -> Option<Transmit> {
+        let mut out = self.start_transmit(buffer);
+        self.encode_next(now, &mut out).then(|| self.close(out))
+    }
+
+    /// Creates an empty datagram in this buffer.
+    pub(crate) fn start_transmit<'a>(&self, buffer: &'a mut [u8; MTU_BYTES]) -> Outgoing<'a> {
+        self.envelope.start(buffer)
+    }
+
+    /// Encodes the next datagram of membership. Returns `false` if there is none.
+    pub(crate) fn encode_next(&mut self, now: Instant, out: &mut Outgoing<'_>) -> bool {
+        self.now = now;
+        self.is_running()
+            && (self.encode_ping(out)
+                || self.encode_queued(out)
+                || self.encode_relay(out)
+                || self.encode_ping_req(out)
+                || self.encode_reply(out)
+                || self.encode_pull(out)
+                || self.encode_gossip(out))
+    }
+
+    /// Call this for each datagram to a member. If the member's address is IPv6 and this node's is IPv4, or the other
+    /// way round, this sets [`Flags::OTHER_FAMILY`] until the member answers (`docs/wire.md` 2.7). Firmware that uses
+    /// [`Swim`] alone does not need this, because it has only one address family.
+    #[inline(never)]
+    pub(crate) fn note_family(&mut self, to: &Address) {
+        if to.is_v4() == self.own_row().address.is_v4() {
+            return;
+        }
+        let Some(slot) = self.find(to) else { return };
+        let row = self.row_mut(slot);
+        row.flags.clear(Flags::OTHER_FAMILY);
+        if row.last_received.is_none() {
+            row.flags.set(Flags::OTHER_FAMILY);
+        }
+    }
+
+    /// Starts a datagram for the sections of another part of the core, such as the council. Returns `false` if this
+    /// node is not running, and so must not send.
+    pub(crate) fn start_datagram(&mut self, to: &Address, out: &mut Outgoing<'_>) -> bool {
+        let is_running = self.is_running();
+        if is_running {
+            self.start(out, to, false, false);
+        }
+        is_running
+    }
+
+    /// Finishes a datagram and counts it.
+    pub(crate) fn close(&mut self, mut out: Outgoing<'_>) -> Transmit {
+        let receiver = self.envelope.sealing().and_then(|_| self.find(&out.to));
+        let form = self.form_of(&out, receiver);
+        if matches!(form, Form::Sealed { .. })
+            && !out.is_introduction()
+            && let Some(slot) = receiver
+        {
+            if self.needs_introduction(slot) {
+                self.introduce_to(slot);
+            } else if out.expects_answer() {
+                self.note_request(slot);
+            }
+        }
+        let len = self.envelope.close(&mut out, form);
+        self.stats.datagrams_out = self.stats.datagrams_out.wrapping_add(1);
+        self.stats.bytes_out = self.stats.bytes_out.wrapping_add(len as u64);
+        Transmit { to: out.to, len }
+    }
+
+    /// Starts a datagram. With `announce`, its header always contains this node's advertised address. With
+    /// `wants_details`, it asks for the receiver's details.
+    pub(super) fn start(
+        &self,
+        out: &mut Outgoing<'_>,
+        to: &Address,
+        announce: bool,
+        wants_details: bool,
+    ) {
+        let own = self.own_row();
+        let header = Header {
+            advertised: (announce || self.introductions.sends_advertised).then_some(own.address),
+            partial: self.is_partial(),
+            wants_details,
+            leaving: self.is_leaving(),
+            incarnation: own.incarnation,
+            digest: self.table.digest(),
+            mood: own.mood,
+        };
+        out.start(to, &header);
+    }
+
+    /// Whether a datagram to this member should ask for the member's details. Use this only for datagrams that a timer
+    /// causes, such as pings. If replies asked, too, two nodes could send each other replies for ever.
+    pub(super) fn lacks_details(&self, slot: Slot) -> bool {
+        !self.is_leaving() && !self.row(slot).flags.has(Flags::DETAILS_KNOWN)
+    }
+
+    /// Encodes a datagram for the next member in the queue. The flags of its row say what the member has to get.
+    fn encode_queued(&mut self, out: &mut Outgoing<'_>) -> bool {
+        let Some(slot) = self.table.next_queued() else { return false };
+        let row = self.row_mut(slot);
+        let flags = row.flags;
+        if flags.has(Flags::INTRODUCE) {
+            let address = row.address;
+            row.flags.clear(Flags::INTRODUCE);
+            // The hello has a datagram of its own. If the member has to get more, it returns to the queue.
+            if !flags.is_only(Flags::INTRODUCE) {
+                self.queue_datagram(slot, Flags::default());
+            }
+            out.form = Some(Form::Sealed { key_offset: 0 });
+            self.encode_hello(out, &address);
+            self.queue_hellos(&address, 1);
+            return true;
+        }
+        row.flags.clear(Flags::SEND_ACK);
+        row.flags.clear(Flags::SEND_DETAILS);
+        row.flags.clear(Flags::REQUEST_DETAILS);
+        row.flags.clear(Flags::SEND_NEWS);
+        let row = self.row(slot);
+        self.start(out, &row.address, false, flags.has(Flags::REQUEST_DETAILS));
+        if flags.has(Flags::SEND_ACK) {
+            out.builder.push_section(kind::ACK, &row.ack);
+        }
+        if flags.has(Flags::SEND_DETAILS) {
+            self.encode_details(out, None);
+        }
+        // If this datagram only tells the member its own state, the member may be dead. Then it gets no news: each
+        // rumour is sent only a limited number of times, and should reach live members.
+        self.encode_rumours(out, slot, !flags.is_only(Flags::SEND_ITS_STATE));
+        true
     }
 }

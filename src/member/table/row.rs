@@ -2,8 +2,8 @@
 
 use core::num::{NonZeroU16, NonZeroU64};
 
-use super::incarnation::{Incarnation, State};
 use crate::address::Address;
+use crate::incarnation::{Incarnation, State};
 use crate::limits::CONFIRMATIONS;
 use crate::seal::Session;
 use crate::time::Instant;

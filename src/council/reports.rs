@@ -4,8 +4,8 @@ use core::mem::discriminant;
 
 use heapless::Vec;
 
+use super::{Configuration, Term, Voters};
 use crate::address::Address;
-use crate::council::{Configuration, Term, Voters};
 use crate::event::Event;
 use crate::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ struct Problem {
 }
 
 #[derive(Debug)]
-pub(super) struct Reports {
+pub(crate) struct Reports {
     /// The last problem of each kind.
     problems: Vec<Problem, PROBLEMS>,
     /// The leader in the last [`Event::Leader`], and in the one before. The address is `NONE` if there was none.
@@ -33,7 +33,7 @@ pub(super) struct Reports {
 }
 
 impl Reports {
-    pub(super) const NONE: Self = Self {
+    pub(crate) const NONE: Self = Self {
         problems: Vec::new(),
         leader: (Address::NONE, Term::ZERO),
         former_leader: Address::NONE,
@@ -41,18 +41,18 @@ impl Reports {
     };
 
     /// Reports a problem, unless one of its kind was reported lately.
-    pub(super) fn report(&mut self, now: Instant, event: Event) {
+    pub(crate) fn report(&mut self, now: Instant, event: Event) {
         self.problems.retain(|it| now < it.at + REPORT_INTERVAL);
         if self.problems.iter().all(|it| discriminant(&it.event) != discriminant(&event)) {
             let _ = self.problems.push(Problem { event, at: now, is_read: false });
         }
     }
 
-    pub(super) fn former_leader(&self) -> Option<Address> {
+    pub(crate) fn former_leader(&self) -> Option<Address> {
         Some(self.former_leader).filter(|it| *it != Address::NONE)
     }
 
-    pub(super) fn poll_event(
+    pub(crate) fn poll_event(
         &mut self,
         leader: Option<(Address, Term)>,
         configuration: &Configuration,

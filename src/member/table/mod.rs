@@ -3,16 +3,17 @@
 //! The first row is the node itself. The table also has the counts, digests and lists that depend on the rows. So only
 //! this file has to keep them consistent.
 
+mod heap;
+mod list;
+mod news;
+mod order;
+mod row;
+mod texts;
+
 use heapless::Deque;
 
-use super::heap::Heap;
-use super::incarnation::{Incarnation, State};
-use super::list::List;
-use super::news::News;
-use super::order::Order;
-use super::row::{Flags, Kind, Row, Slot};
-use super::texts::Texts;
 use crate::address::Address;
+use crate::incarnation::{Incarnation, State};
 use crate::limits::{BUCKETS, FORGOTTEN_EVENTS, PROTOCOLS};
 use crate::names::len_of_parts;
 use crate::rng::{Rng, mix};
@@ -20,6 +21,13 @@ use crate::seal::Session;
 use crate::siphash::{last_word, siphash_1_3};
 use crate::time::Instant;
 use crate::wire::Mood;
+use heap::Heap;
+use list::List;
+use news::News;
+use order::Order;
+use row::Kind;
+pub(crate) use row::{ACCUSERS, Arrival, Flags, Row, Slot};
+use texts::Texts;
 
 /// The small fields are at the start, because shorter instructions can reach them there.
 #[derive(Debug)]

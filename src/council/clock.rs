@@ -1,6 +1,6 @@
 //! The clocks of a node: true time, and a rough Unix time.
 
-use crate::council::Now;
+use super::Now;
 use crate::limits::EPOCH_OF_A_CLOCK;
 use crate::time::{Duration, Instant, TimeWindow};
 
@@ -12,27 +12,27 @@ const READING_LIFETIME: Duration = Duration::from_secs(10);
 const ROUNDING_US: u64 = 1;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Clock {
-    pub(super) reading: Reading,
+pub(crate) struct Clock {
+    pub(crate) reading: Reading,
     /// Unix time in milliseconds at `unix_at`. Until the driver passes a Unix time, this is the epoch of this node.
     unix_ms: u64,
     unix_at: Instant,
 }
 
 impl Clock {
-    pub(super) const EMPTY: Self = Self::new(Instant::ZERO, 0);
+    pub(crate) const EMPTY: Self = Self::new(Instant::ZERO, 0);
 
-    pub(super) const fn new(now: Instant, epoch_ms: u64) -> Self {
+    pub(crate) const fn new(now: Instant, epoch_ms: u64) -> Self {
         Self { reading: Reading::NONE, unix_ms: epoch_ms, unix_at: now }
     }
 
-    pub(super) const fn set_unix_ms(&mut self, now: Instant, unix_ms: u64) {
+    pub(crate) const fn set_unix_ms(&mut self, now: Instant, unix_ms: u64) {
         (self.unix_ms, self.unix_at) = (unix_ms, now);
     }
 
     /// Unix time in seconds; 0 without a clock. A window of true time only corrects the wall clock, because it may be
     /// minutes wide.
-    pub(super) fn unix_secs(&self, now: &Now) -> u64 {
+    pub(crate) fn unix_secs(&self, now: &Now) -> u64 {
         let passed = now.mono.since(self.unix_at).as_millis();
         // A lower value is no time, but may count the node's starts.
         let has_clock = self.unix_ms >= EPOCH_OF_A_CLOCK;
@@ -44,17 +44,17 @@ impl Clock {
 
 /// The last reading of true time, and when it was made.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Reading {
-    pub(super) at: Instant,
-    pub(super) window: Option<TimeWindow>,
+pub(crate) struct Reading {
+    pub(crate) at: Instant,
+    pub(crate) window: Option<TimeWindow>,
 }
 
 impl Reading {
-    pub(super) const NONE: Self = Self { at: Instant::ZERO, window: None };
+    pub(crate) const NONE: Self = Self { at: Instant::ZERO, window: None };
 
     /// Monotonic time and the window of true time at `now`. This window is wider than that of the reading, because the
     /// monotonic clock drifts by up to `drift_ppm`.
-    pub(super) fn project_to(&self, now: Instant, drift_ppm: u32) -> Now {
+    pub(crate) fn project_to(&self, now: Instant, drift_ppm: u32) -> Now {
         let passed = now.since(self.at);
         let window = self.window.filter(|_| passed <= READING_LIFETIME).and_then(|window| {
             let (least, most) =

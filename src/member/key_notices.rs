@@ -1,6 +1,6 @@
 //! Sends and receives [key notices](crate::wire::key_notice), so that a node with a wrong key can say why nobody answers.
 
-use super::Node;
+use super::Swim;
 use crate::address::Address;
 use crate::reject::Reject;
 use crate::time::{Duration, Instant};
@@ -11,8 +11,9 @@ const TIME_WITHOUT_NOTICE: Duration = Duration::from_secs(1);
 /// For so long, a node remembers that a key keeps it apart from another one.
 const MEMORY: Duration = Duration::from_secs(60);
 
+/// They are no part of [`Swim`], so firmware without a council goes without them.
 #[derive(Debug)]
-pub(super) struct KeyNotices {
+pub(crate) struct KeyNotices {
     /// The node that gets the next notice; `NONE` = none. It asks again if another one takes its place.
     owed: Address,
     /// The last node that has refused this one, and until when that counts.
@@ -20,32 +21,34 @@ pub(super) struct KeyNotices {
 }
 
 impl KeyNotices {
-    pub(super) const NONE: Self =
+    pub(crate) const NONE: Self =
         Self { owed: Address::NONE, refusing: (Address::NONE, Instant::ZERO) };
-}
 
-impl<const N: usize> Node<N> {
-    /// A node of this cluster that has lately said that it does not accept this node's datagrams: only one of the two
-    /// has a key, or they have none in common. Anybody can forge that.
-    #[must_use]
-    pub fn refused_for_key(&self, now: Instant) -> Option<Address> {
-        let (address, until) = self.key_notices.refusing;
-        (now < until && !self.is_heard(address, until - MEMORY)).then_some(address)
+    /// See [`Node::refused_for_key`](crate::Node::refused_for_key).
+    pub(crate) fn refusing<const N: usize>(&self, swim: &Swim<N>, now: Instant) -> Option<Address> {
+        let (address, until) = self.refusing;
+        (now < until && !is_heard(swim, address, until - MEMORY)).then_some(address)
     }
 
     /// Returns whether the datagram is a notice of this cluster.
-    pub(super) fn receive_key_notice(&mut self, now: Instant, from: Address, bytes: &[u8]) -> bool {
-        let is_notice =
-            key_notice::is_notice(bytes) && self.swim.accept_key_notice(now, from, bytes);
+    pub(crate) fn receive<const N: usize>(
+        &mut self,
+        swim: &mut Swim<N>,
+        now: Instant,
+        from: Address,
+        bytes: &[u8],
+    ) -> bool {
+        let is_notice = key_notice::is_notice(bytes) && swim.accept_key_notice(now, from, bytes);
         if is_notice {
-            self.key_notices.refusing = (from, now + MEMORY);
+            self.refusing = (from, now + MEMORY);
         }
         is_notice
     }
 
     /// Answers a datagram that membership has rejected, if a key is the reason.
-    pub(super) fn answer_rejected(
+    pub(crate) fn answer_rejected<const N: usize>(
         &mut self,
+        swim: &Swim<N>,
         now: Instant,
         from: Address,
         bytes: &[u8],
@@ -57,14 +60,14 @@ impl<const N: usize> Node<N> {
             Reject::Version => is_sealed || bytes.first() == Some(&crate::wire::VERSION),
             _ => false,
         };
-        if is_about_key && !self.is_heard(from, now - TIME_WITHOUT_NOTICE) {
-            self.key_notices.owed = from;
+        if is_about_key && !is_heard(swim, from, now - TIME_WITHOUT_NOTICE) {
+            self.owed = from;
         }
     }
 
     /// Encodes the next notice; `false` if there is none.
-    pub(super) fn encode_key_notice(&mut self, out: &mut Outgoing<'_>) -> bool {
-        let to = core::mem::take(&mut self.key_notices.owed);
+    pub(crate) fn encode_next(&mut self, out: &mut Outgoing<'_>) -> bool {
+        let to = core::mem::take(&mut self.owed);
         if to != Address::NONE {
             out.builder.clear();
             key_notice::encode(&mut out.builder);
@@ -72,8 +75,8 @@ impl<const N: usize> Node<N> {
         }
         to != Address::NONE
     }
+}
 
-    fn is_heard(&self, member: Address, since: Instant) -> bool {
-        self.swim.last_received(member).is_some_and(|at| at >= since)
-    }
+fn is_heard<const N: usize>(swim: &Swim<N>, member: Address, since: Instant) -> bool {
+    swim.last_received(member).is_some_and(|at| at >= since)
 }

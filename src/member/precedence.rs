@@ -1,10 +1,10 @@
 //! Which of two statements about a member prevails.
 
-pub use crate::incarnation::{Incarnation, State};
+use crate::incarnation::{Incarnation, State};
 
 /// What a node does with a statement about a member. The *row* is what the node has stored about this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub(super) enum Verdict {
     /// The statement changes nothing.
     Ignore,
     /// The statement is older than the row. The node should send the state in the row to the sender.
@@ -19,7 +19,7 @@ pub enum Verdict {
 }
 
 /// Decides what a node does with a statement about a member. This is the precedence rule of SWIM (section 4.2), except
-/// for `failed`. Section 2.5 of `docs/wire.md` has a table of all cases.
+/// for `failed`. `docs/wire.md` has a table of all cases.
 ///
 /// `held` is the member's row, if there is one; `heard` is the statement. If `can_refute` is set, a suspected member
 /// still has time to refute, so it remains suspect after a `failed` statement.
@@ -29,7 +29,7 @@ pub enum Verdict {
 /// other side has declared them failed.
 ///
 /// Statements of `alive`, `suspect` and `left` about a known member lead to the same row in any order.
-pub fn judge(
+pub(super) fn judge(
     held: Option<(Incarnation, State)>,
     heard: (Incarnation, State),
     can_refute: bool,
@@ -78,7 +78,7 @@ mod tests {
     const SAME: Incarnation = Incarnation { epoch: 7, refutation: 3 };
     const STATES: [State; 4] = [Alive, Suspect, Failed, Left];
 
-    /// The specification is section 2.5 of `docs/wire.md`.
+    /// The specification is `docs/wire.md`.
     #[test]
     fn verdict_of_each_pair_of_states_is_that_of_the_specification() {
         // Each line has the held state, and the verdicts for the statements alive, suspect, failed and left.

@@ -1,8 +1,8 @@
 //! News: the rows of the member table that this node still has to pass on by gossip (SWIM section 4.1).
 
-use super::incarnation::State;
 use super::list::List;
 use super::row::{Kind, Row, Slot};
+use crate::incarnation::State;
 use crate::limits::TRANSMITS_MAX;
 
 #[derive(Debug)]
