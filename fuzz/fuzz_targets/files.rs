@@ -9,7 +9,7 @@
 use libfuzzer_sys::fuzz_target;
 use midge::Address;
 use midge_agent::discovery::address::{Target, parse_ip};
-use midge_agent::discovery::dns::{Addresses, hosts};
+use midge_agent::discovery::dns::config::find_host;
 use midge_agent::discovery::seeds::{Seeds, Source};
 
 const SEED: Address = Address::v4([192, 0, 2, 1], 6434);
@@ -28,7 +28,6 @@ fn read_list(text: &[u8]) {
     assert_eq!(sorted(&seeds), found);
     seeds.set_lines(Source::File, text);
     assert_eq!(sorted(&seeds), found);
-    // If the seeds from the file leave no room, this seed from an option replaces one of them.
     seeds.add(Source::Options, Target::Address(SEED)).expect("a seed from an option fits");
     seeds.set_lines(Source::File, b"");
     assert_eq!(sorted(&seeds), [SEED.to_string()]);
@@ -41,8 +40,8 @@ fn sorted(seeds: &Seeds) -> Vec<String> {
 }
 
 fn read_hosts(text: &[u8]) {
-    let mut found = Addresses::new();
-    hosts::find(text, HOST, &mut found);
+    let mut found = Vec::new();
+    find_host(text, HOST, &mut |address| found.push(address));
     let mut expected = Vec::new();
     for line in lines(text) {
         let mut words = line.split(is_blank).filter(|word| !word.is_empty());
@@ -51,7 +50,6 @@ fn read_hosts(text: &[u8]) {
             expected.extend(address);
         }
     }
-    expected.truncate(found.capacity());
     assert_eq!(found[..], expected[..]);
 }
 

@@ -162,7 +162,7 @@ pub enum JoinError {
 /// The texts of [`JoinError`], in the order of its variants.
 const JOIN_ERRORS: &str = "\
 not the address and port of one host
-the list of seeds is full (32)
+the list of seeds is full
 the node is leaving
 ";
 

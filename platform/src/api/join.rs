@@ -1,13 +1,12 @@
 //! `POST /v1/join`: joins a cluster.
 
-use midge::{JoinError, State};
+use midge::JoinError;
 
 use super::Api;
 use super::arguments::{read_required, refuse};
 use crate::discovery::address::{
     DEFAULT_PORT, HOST_BYTES, OTHER_FAMILY, Target, can_send_to, parse_target,
 };
-use crate::discovery::seeds::Source;
 use crate::http::{ContentType, Reply, Request, StatusCode, Values, show};
 
 const MISSING: &str = "addr is missing: POST /v1/join?addr=HOST[:PORT]";
@@ -36,7 +35,7 @@ impl<const N: usize> Api<'_, N> {
         {
             return refuse(reply, content, StatusCode::BadRequest, given, &OTHER_FAMILY);
         }
-        if let Err(error) = self.add_seed(target) {
+        if let Err(error) = self.seeds.request(self.now, self.node, target) {
             let status = match error {
                 JoinError::Unusable => StatusCode::BadRequest,
                 JoinError::Full | JoinError::Leaving => StatusCode::Conflict,
@@ -50,31 +49,5 @@ impl<const N: usize> Api<'_, N> {
         };
         let templates = "joining through !a\n|{\"seed\":!a,\"joined\":?a}\n";
         reply.answer(StatusCode::Ok, content, templates, &values);
-    }
-
-    fn add_seed(&mut self, target: Target<'_>) -> Result<(), JoinError> {
-        if self.node.status().leaving {
-            return Err(JoinError::Leaving);
-        }
-        // A live member need not stay a seed, because the node contacts it anyway. A member that has left is of no use
-        // as a seed. A failed member may come back, so it stays a seed.
-        let is_needless = |seed| self.node.member(seed).is_some_and(|it| it.state != State::Failed);
-        self.seeds.make_room(target, &is_needless);
-        self.seeds.add(Source::Request, target)?;
-        match target {
-            // The user may be waiting. So the node contacts the seed at once, even if it has this seed already.
-            Target::Address(seed) => match self.node.join(self.now, seed) {
-                // The node has its own list of seeds. That list is full, because it still has a seed that was removed
-                // from `self.seeds`. `Seeds::sync` will replace that seed by the new one.
-                Err(JoinError::Full) => Ok(()),
-                joined => joined,
-            },
-            Target::Name(..) => {
-                if self.seeds.has_unresolved() {
-                    self.node.set_seeking(self.now, true);
-                }
-                Ok(())
-            }
-        }
     }
 }

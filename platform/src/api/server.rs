@@ -162,7 +162,7 @@ impl<'m> ApiServer<'m> {
             || voting.awaits_replacement;
         let mut api = Api {
             node: driver.node,
-            seeds: services.joining.seeds,
+            seeds: services.discovery.seeds,
             locks: services.locks,
             messages: services.messages,
             keys: &mut services.keys,

@@ -1,10 +1,9 @@
 //! Addresses and host names as people write them, and what an address can be used for.
 
 use core::fmt;
+use core::net::{IpAddr, SocketAddr};
 
 use midge::Address;
-
-use crate::sys::text::{cut, parse_hex, parse_number, parts};
 
 /// The UDP port when none is given.
 pub const DEFAULT_PORT: u16 = 6434;
@@ -51,8 +50,11 @@ pub enum Target<'a> {
 }
 
 impl Target<'_> {
+    pub(crate) const fn address(&self) -> Option<Address> {
+        if let Self::Address(address) = *self { Some(address) } else { None }
+    }
+
     /// Whether datagrams can be sent to the target. `false` for port 0, and for addresses such as `0.0.0.0`.
-    #[inline(never)]
     pub fn is_usable(&self) -> bool {
         match self {
             Self::Address(address) => address.is_usable(),
@@ -87,105 +89,27 @@ pub fn parse_address(text: &str, default_port: u16) -> Result<Address, AddressEr
 /// # Errors
 /// An [`AddressError`] other than `NoAddress`.
 pub fn parse_target(text: &str, default_port: u16) -> Result<Target<'_>, AddressError> {
-    if cut(text, b'%').is_some() {
+    if text.contains('%') {
         return Err(AddressError::Scope);
     }
-    let (host, port, is_v6) = split_port(text).ok_or(AddressError::Syntax)?;
-    let port = match port {
-        None => Some(default_port),
-        Some(digits) => parse_number(digits.as_bytes()).and_then(|n| u16::try_from(n).ok()),
+    let (host, port) = match text.rsplit_once(':') {
+        Some((host, port)) if host.ends_with(']') || !host.contains(':') => (
+            host,
+            port.parse().ok().filter(|_| !port.starts_with('+')).ok_or(AddressError::Syntax)?,
+        ),
+        _ => (text, default_port),
     };
-    let port = port.ok_or(AddressError::Syntax)?;
-    if !is_v6 && looks_like_name(host) {
-        let named = is_host(host).then_some(Target::Name(host, port));
-        return named.ok_or(AddressError::Host);
+    if looks_like_name(host) {
+        return is_host(host).then_some(Target::Name(host, port)).ok_or(AddressError::Host);
     }
-    let address = parse_host(host, is_v6).ok_or(AddressError::Syntax)?;
+    let v6 = host.strip_circumfix('[', ']').filter(|ip| ip.contains(':'));
+    let address = parse_ip(v6.unwrap_or(host)).ok_or(AddressError::Syntax)?;
     Ok(Target::Address(address.with_port(port)))
 }
 
 /// Reads an IP address without a port. The result has port 0.
 pub fn parse_ip(text: &str) -> Option<Address> {
-    match split_port(text)? {
-        (host, None, is_v6) => parse_host(host, is_v6),
-        _ => None,
-    }
-}
-
-fn parse_host(host: &str, is_v6: bool) -> Option<Address> {
-    if is_v6 {
-        parse_v6(host).map(|octets| Address::v6(octets, 0))
-    } else {
-        parse_v4(host).map(|octets| Address::v4(octets, 0))
-    }
-}
-
-/// Returns the host without its brackets, the port, and whether the host must be an IPv6 address.
-fn split_port(text: &str) -> Option<(&str, Option<&str>, bool)> {
-    if let Some(bracketed) = text.strip_prefix('[') {
-        let (host, rest) = cut(bracketed, b']')?;
-        let port = if rest.is_empty() { None } else { Some(rest.strip_prefix(':')?) };
-        return Some((host, port, true));
-    }
-    Some(match cut(text, b':') {
-        None => (text, None, false),
-        Some((host, port)) if cut(port, b':').is_none() => (host, Some(port), false),
-        Some(_) => (text, None, true),
-    })
-}
-
-/// Refuses a leading zero, because some programs read such a number as octal.
-fn parse_v4(text: &str) -> Option<[u8; 4]> {
-    let mut numbers = parts(text, b'.');
-    let mut octets = [0; 4];
-    for octet in &mut octets {
-        let digits = numbers.next()?.as_bytes();
-        if digits.len() > 1 && digits[0] == b'0' {
-            return None;
-        }
-        *octet = parse_number(digits)?.try_into().ok()?;
-    }
-    numbers.next().is_none().then_some(octets)
-}
-
-/// Reads the forms of RFC 4291 section 2.2. The parser of the standard library would add half a
-/// kilobyte to the smallest binary.
-fn parse_v6(text: &str) -> Option<[u8; 16]> {
-    let mut octets = [0; 16];
-    let Some(gap) = text.as_bytes().windows(2).position(|two| two == b"::") else {
-        return (parse_groups(text, &mut octets)? == 16).then_some(octets);
-    };
-    let (before, after) = (&text[..gap], &text[gap + 2..]);
-    let mut tail = [0; 16];
-    let head_len = parse_groups(before, &mut octets)?;
-    let tail_len = parse_groups(after, &mut tail)?;
-    // `::` stands for at least one group, which has two bytes. An IPv4 address may only be at the end of the text, so
-    // not before `::`.
-    if head_len + tail_len > 14 || cut(before, b'.').is_some() {
-        return None;
-    }
-    octets[16 - tail_len..].copy_from_slice(&tail[..tail_len]);
-    Some(octets)
-}
-
-/// Reads groups of up to four hexadecimal digits, with an optional IPv4 address at the end. Writes them to `octets`,
-/// and returns the number of bytes written.
-fn parse_groups(text: &str, octets: &mut [u8; 16]) -> Option<usize> {
-    let mut len = 0;
-    let mut groups = parts(text, b':');
-    if text.is_empty() {
-        return Some(0);
-    }
-    while let Some(group) = groups.next() {
-        if cut(group, b'.').is_some() {
-            octets.get_mut(len..len + 4)?.copy_from_slice(&parse_v4(group)?);
-            return groups.next().is_none().then_some(len + 4);
-        }
-        let number = parse_hex(group).filter(|_| group.len() <= 4)?;
-        octets.get_mut(len..len + 2)?.copy_from_slice(&(number as u16).to_be_bytes());
-        len += 2;
-    }
-    Some(len)
+    text.parse::<IpAddr>().ok().map(|ip| SocketAddr::new(ip, 0).into())
 }
 
 /// Whether the text is meant as a host name, even if the name is invalid.
@@ -199,7 +123,7 @@ fn looks_like_name(host: &str) -> bool {
 fn is_host(name: &str) -> bool {
     let name = name.trim_suffix('.');
     let fits = |label: &str| (1..=63).contains(&label.len());
-    name.len() <= HOST_BYTES && name.is_ascii() && parts(name, b'.').all(fits)
+    name.len() <= HOST_BYTES && name.is_ascii() && name.split('.').all(fits)
 }
 
 /// Whether the address is in fe80::/10.
@@ -207,34 +131,19 @@ pub(crate) fn is_link_local(address: Address) -> bool {
     address.octets()[0] == 0xfe && address.octets()[1] & 0xc0 == 0x80
 }
 
-/// The number of the interface that leads to a link-local address; 0 if it is unknown. An [`Address`] stores this
-/// number in its bytes 4 to 7. They are free for this, because a link-local address on the network always has zeros
-/// there (RFC 4291 section 2.5.6).
-pub(crate) fn scope(address: Address) -> u32 {
-    let [_, _, _, _, scope @ .., _, _, _, _, _, _, _, _] = *address.octets();
-    if is_link_local(address) { u32::from_be_bytes(scope) } else { 0 }
-}
-
-/// Sets the [`scope`] of a link-local address. Other addresses have no scope, and stay as they are.
-pub(crate) fn with_scope(address: Address, scope: u32) -> Address {
-    let mut octets = *address.octets();
-    if is_link_local(address) {
-        octets[4..8].copy_from_slice(&scope.to_be_bytes());
-    }
-    Address::v6(octets, address.port())
+pub(crate) fn is_loopback(address: Address) -> bool {
+    address.ip().is_loopback()
 }
 
 /// Whether the address is `0.0.0.0` or `::`.
-#[inline(never)]
 pub(crate) fn is_wildcard(address: Address) -> bool {
-    address.octets_v4() == Some([0; 4]) || *address.octets() == [0; 16]
+    address.ip().is_unspecified()
 }
 
 /// The error for an address that [`can_send_to`] refuses.
 pub(crate) const OTHER_FAMILY: &str = "of another IP version than --bind; --bind [::] has both";
 
 /// Whether a socket bound to `bound` can send to `address`: IPv4 to IPv4, IPv6 to IPv6, `[::]` to both.
-#[inline(never)]
 pub(crate) fn can_send_to(bound: Address, address: Address) -> bool {
     bound.is_v4() == address.is_v4() || *bound.octets() == [0; 16]
 }
@@ -250,11 +159,7 @@ pub(crate) fn exclude_each_other(one: Address, other: Address) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use core::net::{Ipv4Addr, Ipv6Addr};
-
-    use super::{
-        AddressError, Target, exclude_each_other, parse_address, parse_target, parse_v4, parse_v6,
-    };
+    use super::*;
 
     #[test]
     fn sockets_can_share_a_port_unless_one_address_includes_the_other() {
@@ -272,23 +177,6 @@ mod tests {
             let [a, b] = [one, other].map(|text| parse_address(text, 6435).unwrap());
             assert_eq!(exclude_each_other(a, b), expected, "{one} {other}");
             assert_eq!(exclude_each_other(b, a), expected, "{other} {one}");
-        }
-    }
-
-    #[test]
-    fn parser_agrees_with_the_standard_library_on_all_texts_of_six_pieces() {
-        let pieces = ["", "1", "0", "fe", ":", "::", ".", "1.2.3", "1:2:3:4:5"];
-        for number in 0..pieces.len().pow(6) {
-            let digits = (0..6).map(|place| number / pieces.len().pow(place) % pieces.len());
-            let text: String = digits.map(|digit| pieces[digit]).collect();
-            let (v4, v6) = (text.parse::<Ipv4Addr>().ok(), text.parse::<Ipv6Addr>().ok());
-            assert_eq!(parse_v4(&text), v4.map(|ip| ip.octets()), "{text}");
-            assert_eq!(parse_v6(&text), v6.map(|ip| ip.octets()), "{text}");
-        }
-        for text in ["256.0.0.1", "1.2.3.04", "12345::", "::1.2.3.400", "::G", "::ffff:1.2.3.4"] {
-            let (v4, v6) = (text.parse::<Ipv4Addr>().ok(), text.parse::<Ipv6Addr>().ok());
-            assert_eq!(parse_v4(text), v4.map(|ip| ip.octets()), "{text}");
-            assert_eq!(parse_v6(text), v6.map(|ip| ip.octets()), "{text}");
         }
     }
 

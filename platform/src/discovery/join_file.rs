@@ -4,11 +4,11 @@ use log::Level;
 use midge::{Duration, Instant};
 use nix::errno::Errno;
 
-use crate::discovery::seeds::{Seeds, Source, Spares};
+use super::seeds::{Seeds, Source};
 use crate::sys::files::{checksum, read_file};
 use crate::sys::helper::{self, Helper, Work, error_byte};
 use crate::sys::logger::say;
-use crate::sys::os::Reason;
+use crate::sys::os::{self, Reason};
 use crate::sys::poll::{Poll, Token};
 use crate::sys::socket::Socket;
 
@@ -22,115 +22,82 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 /// The result of reading the file. The first byte is an error number, or 0 if there was no error. After 0 comes the
 /// text of the file. After `EFBIG` comes only the beginning of the text.
-pub(crate) type Answer = [u8; ANSWER_BYTES];
+pub(super) type Answer = [u8; ANSWER_BYTES];
 
-pub(crate) struct JoinFile<'m> {
-    path: &'static str,
-    start_helper: helper::Start,
-    /// The process or thread that reads the file, because reading may block. `None` if nothing reads the file.
+pub(super) struct JoinFile {
+    /// The process or thread that reads the file, because reading may block.
     helper: Option<Helper>,
-    answer: &'m mut Answer,
-    /// How many bytes of `answer` have arrived.
+    /// How many bytes of the answer have arrived.
     len: usize,
-    /// A checksum of the last answer.
+    /// The checksum of the last answer. An unchanged file is not logged again.
     last: u64,
     next_read: Instant,
-    /// No helper has started since the last [`refresh`](Self::refresh). One that still runs may have an old text.
-    awaits_refresh: bool,
 }
 
-impl<'m> JoinFile<'m> {
+impl JoinFile {
+    pub(super) const NEW: Self = Self { helper: None, len: 0, last: 0, next_read: Instant::ZERO };
+
     /// Reads the file without a helper. This may block, but no member waits for this node yet.
-    pub(crate) fn new(
-        path: &'static str,
-        start_helper: helper::Start,
-        seeds: &mut Seeds,
-        spares: &mut Spares,
-        answer: &'m mut Answer,
-    ) -> Self {
+    pub(super) fn read_at_once(&mut self, path: &str, answer: &mut Answer, seeds: &mut Seeds) {
         seeds.wait_for(Source::File);
-        let mut file = Self {
-            path,
-            start_helper,
-            helper: None,
-            answer,
-            len: 0,
-            last: 0,
-            next_read: Instant::ZERO,
-            awaits_refresh: false,
-        };
-        file.len = read(path, file.answer);
-        file.update_seeds(seeds, spares);
-        file
+        self.len = read(path, answer);
+        self.take(path, answer, seeds);
+        self.next_read = os::now() + INTERVAL;
     }
 
-    /// When [`run`](Self::run) is due. It is also due after an event of the helper.
-    pub(crate) fn poll_timeout(&self) -> Instant {
-        if self.helper.is_some() { Instant::FAR_FUTURE } else { self.next_read }
+    /// Reads the file at once, and logs again what is wrong with it.
+    pub(super) fn reload(&mut self) {
+        (self.next_read, self.last) = (Instant::ZERO, 0);
     }
 
-    /// Makes the next [`run`](Self::run) read the file, and use it even if it has not changed.
-    pub(crate) fn refresh(&mut self) {
-        (self.next_read, self.awaits_refresh) = (Instant::ZERO, true);
-    }
-
-    /// Reads the answer of a helper. Starts another helper when the file has to be read again.
-    pub(crate) fn run(
+    /// Reads the answer of the helper, and starts the next one. Returns when this is due again, apart from events.
+    pub(super) fn run(
         &mut self,
         now: Instant,
-        poll: &Poll,
-        token: Token,
+        path: &str,
+        answer: &mut Answer,
         seeds: &mut Seeds,
-        spares: &mut Spares,
-    ) {
-        if let Some(helper) = &self.helper {
-            match helper.read(&mut self.answer[self.len..]) {
-                // The answer is complete.
-                Ok(0) => {}
-                // More of the answer may be there already, so read again.
-                Ok(n) => {
-                    self.len += n;
-                    return self.run(now, poll, token, seeds, spares);
+        (poll, token): (&Poll, Token),
+        start: helper::Start,
+    ) -> Instant {
+        while let Some(helper) = &self.helper {
+            match helper.read(&mut answer[self.len..]) {
+                Ok(0) => {
+                    self.helper = None;
+                    self.take(path, answer, seeds);
                 }
-                Err(_) => return,
+                Ok(len) => self.len += len,
+                Err(_) => return Instant::FAR_FUTURE,
             }
-            self.helper = None;
-            self.update_seeds(seeds, spares);
         }
         if self.next_read <= now {
-            self.next_read = now + INTERVAL;
-            self.len = 0;
-            if core::mem::take(&mut self.awaits_refresh) {
-                self.last = 0;
-            }
-            let input = self.path.as_bytes();
-            let work = Work { run: send_file, kind: 0, directory: None, input };
-            // If no helper can start, the agent tries again after `INTERVAL`.
-            self.helper = Helper::start(self.start_helper, poll, token, &work).ok();
+            (self.next_read, self.len) = (now + INTERVAL, 0);
+            let work = Work { run: send_file, kind: 0, directory: None, input: path.as_bytes() };
+            // If no helper can start, the seeds stay until the next try.
+            self.helper = Helper::start(start, poll, token, &work).ok();
         }
+        self.next_read
     }
 
-    /// Replaces the seeds if the file has changed, or if there is space for seeds that did not fit before. If the file
-    /// cannot be read, the old seeds stay.
-    fn update_seeds(&mut self, seeds: &mut Seeds, spares: &mut Spares) {
-        let Some((error, text)) = self.answer[..self.len].split_first() else { return };
-        let previous = core::mem::replace(&mut self.last, checksum(&self.answer[..self.len]));
-        let has_changed = previous != self.last;
-        if !has_changed && !seeds.has_space_again(Source::File) {
+    /// Replaces the seeds, unless the file is unchanged or cannot be read.
+    fn take(&mut self, path: &str, answer: &Answer, seeds: &mut Seeds) {
+        let answer = &answer[..self.len];
+        let [error, text @ ..] = answer else { return };
+        if core::mem::replace(&mut self.last, checksum(answer)) == self.last {
             return;
         }
         let reason = Errno::from_raw((*error).into());
-        let what = if reason == Errno::EFBIG {
-            "longer than 64 KiB: only the beginning counts"
-        } else {
-            "cannot read it, trying again"
-        };
-        if *error != 0 && has_changed {
-            let (path, reason) = (self.path, Reason(reason));
-            say(Level::Warn, format_args!("join_file={path} note=\"{what}: {reason}\""));
+        let is_long = reason == Errno::EFBIG;
+        if *error != 0 {
+            let what = if is_long {
+                "longer than 64 KiB: only the beginning counts"
+            } else {
+                "cannot read it, trying again"
+            };
+            say(Level::Warn, format_args!("join_file={path} note=\"{what}: {}\"", Reason(reason)));
         }
-        if *error == 0 || reason == Errno::EFBIG {
-            spares.take_lines(seeds, Source::File, text);
+        if *error == 0 || is_long {
+            seeds.set_lines(Source::File, text);
         }
     }
 }
@@ -163,10 +130,7 @@ fn read(path: &str, answer: &mut Answer) -> usize {
 #[cfg(test)]
 mod tests {
     use std::boxed::Box;
-    use std::string::String;
     use std::{env, format, fs, process};
-
-    use nix::sys::socket::{Shutdown, shutdown};
 
     use super::*;
 
@@ -180,50 +144,5 @@ mod tests {
             assert_eq!(answer[0], error, "{len} bytes");
         }
         fs::remove_file(path).unwrap();
-    }
-
-    /// Otherwise, one SIGHUP would log each wrong line twice.
-    #[test]
-    fn refresh_during_a_reading_uses_an_unchanged_file_only_once() {
-        let path = env::temp_dir().join(format!("midge-refreshed-join-file-{}", process::id()));
-        fs::write(&path, "10.0.0.1\n").unwrap();
-        let (mut seeds, mut spares) = (Box::new(Seeds::EMPTY), Spares::boxed());
-        let mut answer = Box::new([0; ANSWER_BYTES]);
-        let name = String::from(path.to_str().unwrap()).leak();
-        let at_once: helper::Start = |work, socket| {
-            work.run(&socket);
-            // Closing would not be enough: a process that another test forks has a copy of the socket.
-            shutdown(socket.raw(), Shutdown::Write).map(|()| 0)
-        };
-        let mut file = JoinFile::new(name, at_once, &mut seeds, &mut spares, &mut answer);
-        let poll = Poll::new().unwrap();
-        let mut run = |file: &mut JoinFile<'_>| {
-            seeds.set_lines(Source::File, b"");
-            file.run(Instant::ZERO + INTERVAL, &poll, Token(0), &mut seeds, &mut spares);
-            seeds.targets().count()
-        };
-        run(&mut file);
-        file.refresh();
-        assert_eq!(run(&mut file), 0, "this reading has begun before the refresh");
-        assert_eq!(run(&mut file), 1);
-        fs::remove_file(path).unwrap();
-    }
-
-    #[test]
-    fn unchanged_file_is_used_again_when_its_seeds_fit() {
-        let path = env::temp_dir().join(format!("midge-join-file-{}", process::id()));
-        fs::write(&path, "10.0.0.1\nseed.example\n").unwrap();
-        let (mut seeds, mut spares) = (Box::new(Seeds::EMPTY), Spares::boxed());
-        let requested: String = (1..=32).map(|host| format!("10.1.0.{host}\n")).collect();
-        seeds.set_lines(Source::Request, requested.as_bytes());
-        let mut answer = Box::new([0; ANSWER_BYTES]);
-        let name = String::from(path.to_str().unwrap()).leak();
-        let mut file = JoinFile::new(name, helper::fork, &mut seeds, &mut spares, &mut answer);
-        fs::remove_file(path).unwrap();
-        file.update_seeds(&mut seeds, &mut spares);
-        assert_eq!(seeds.targets().count(), 33, "only the name fits");
-        seeds.set_lines(Source::Request, b"");
-        file.update_seeds(&mut seeds, &mut spares);
-        assert_eq!(seeds.targets().count(), 2);
     }
 }

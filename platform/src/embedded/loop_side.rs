@@ -16,7 +16,7 @@ use crate::api::Api;
 use crate::api::events::{EventRecord, Events, Kind};
 use crate::api::server::ApiServer;
 use crate::clock::monotonic::now_and_slept;
-use crate::runtime::{CAPACITY, Door, Driver, NAMES, PROGRAM, Services, StartError};
+use crate::runtime::{CAPACITY, Door, Driver, PROGRAM, Services, StartError};
 use crate::services::locks::{Locks, Progress, Ticket, Wanted};
 use crate::services::messages::Messages;
 use crate::services::refusal::{self, Cause};
@@ -304,7 +304,6 @@ impl Door for Library<'_> {
 
     fn handle_event(&mut self, event: &poll::Event) {
         match event.token() {
-            NAMES => self.services.joining.lookup.handle_event(),
             PROGRAM => self.side.due = Instant::ZERO,
             _ => self.api.handle_event(event),
         }

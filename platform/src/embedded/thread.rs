@@ -71,7 +71,7 @@ impl Drop for End {
 fn run(given: &Given, mut pages: Pages, shared: &Arc<Shared>) -> Result<(), StartError> {
     leave_signals_to_the_program();
     let Memory { node, tables, buffers, .. } = pages.memory();
-    let settings = given.apply(&mut tables.seeds)?;
+    let settings = given.apply(&mut tables.discovery.seeds)?;
     let mut driver = Driver::open(&settings, node, start_helper, false)?;
     let added = driver.poll.add(shared.waker(), PROGRAM, Interest::Read);
     added.map_err(|error| runtime::StartError::System("start the loop", error))?;

@@ -12,18 +12,16 @@ mod options;
 use core::fmt;
 use std::ffi::c_int;
 
-use heapless::Vec;
 use log::Level;
-use midge::limits::SEEDS;
 use midge::seal::SESSION_BYTES;
-use midge::{Address, Event, Instant, Node, Status};
+use midge::{Event, Instant, Node};
 use nix::errno::Errno;
 
-use crate::discovery::address::is_wildcard;
-use crate::discovery::address_watch::AddressWatch;
-use crate::discovery::advertise::{self, Choice, Known, NoChoice};
+use crate::discovery::address::is_loopback;
+use crate::discovery::seeds::Source;
+use crate::discovery::{self, Discovery};
 use crate::http::{Access, bind_unix};
-use crate::runtime::{Bootstrap, CAPACITY, DISK, Door, Driver, StartError, voting_address};
+use crate::runtime::{Bootstrap, CAPACITY, DISK, Door, Driver, StartError};
 use crate::services::keys::{Reader, log_sealing};
 use crate::services::locks::Locks;
 use crate::services::messages::Messages;
@@ -41,8 +39,7 @@ const ACCESS: Access = Access { mode: 0o660, group: None };
 
 /// The member table is large, but only rows that were used take memory.
 static NODE: Slot<Node<CAPACITY>> = Slot::new(Node::EMPTY);
-
-type Seeds = Vec<Address, SEEDS>;
+static DISCOVERY: Slot<discovery::Memory> = Slot::new(discovery::Memory::EMPTY);
 
 /// The exit statuses are those of `midge`.
 pub(crate) fn run(arguments: Strings, environment: Strings) -> ! {
@@ -73,18 +70,23 @@ fn take_part(options: &Options) -> Result<c_int, StartError> {
     logger::init(settings.log);
     let node = NODE.take().expect("there is one loop");
     let mut driver = Driver::open(settings, node, helper::fork, true)?;
-    start_node(options, &mut driver)?;
+    let memory = DISCOVERY.take().expect("there is one loop");
+    for seed in &options.seeds {
+        // The options have only usable addresses, and few of them.
+        let _ = memory.seeds.add_address(Source::Options, *seed);
+    }
+    let mut discovery = driver.discovery(memory);
+    start_node(&mut discovery, &mut driver)?;
     let socket = bind_unix(&options.socket_path(), ACCESS);
     let socket =
         socket.unwrap_or_else(|error| fail(1, format_args!("--api: {}: {error}", options.api)));
     let key_file = settings.keys.file.zip(driver.node.keyring());
-    let may_move = settings.network.advertise.is_none() && is_wildcard(driver.udp.bound);
     let mut mini = Mini {
         options,
         clients: Clients::new(socket, &driver.poll),
         hook: Hook::new(settings),
         key_file: key_file.map(|(path, (keyring, _))| Reader::new(os::now(), path, keyring)),
-        watch: may_move.then_some(AddressWatch::NEW),
+        discovery,
         status: 0,
     };
     // SAFETY: the program has one thread.
@@ -95,31 +97,20 @@ fn take_part(options: &Options) -> Result<c_int, StartError> {
 
 /// This function is not inlined, so that its part of the stack is free again when the loop runs.
 #[inline(never)]
-fn start_node(options: &Options, driver: &mut Driver<'_>) -> Result<(), StartError> {
-    let (settings, bound) = (&options.settings, driver.udp.bound);
-    let given = settings.network.advertise;
-    let given =
-        given.or_else(|| voting_address::wait(&driver.voting, bound, &mut driver.poll, true));
-    let mut seeds = known_addresses(options, driver);
-    let choice = choose_address(given, bound, &seeds).map_err(StartError::Address)?;
-    if choice.lacks_route {
+fn start_node(discovery: &mut Discovery<'_>, driver: &mut Driver<'_>) -> Result<(), StartError> {
+    let (settings, bound) = (driver.settings, driver.udp.bound);
+    let own = discovery.first_address(driver.voting.voting_address(), &mut driver.poll, true);
+    let own = own.map_err(StartError::Address)?;
+    if discovery.lacks_route() {
         // Once there is a route, another address may be the right one. The running node cannot change to it.
+        let what = if is_loopback(own) { "network" } else { "default route" };
         fail(
             1,
-            format_args!(
-                "there is no default route; give --bind ADDR, or start again when there is one"
-            ),
+            format_args!("there is no {what}; give --bind ADDR, or start again when there is one"),
         );
     }
-    let own = choice.address;
     driver.start_node(own, &settings.member.tags)?;
-    seeds.extend(driver.other_voters().take(SEEDS - seeds.len()));
     let node = &mut *driver.node;
-    for seed in seeds.iter().filter(|seed| !advertise::is_own(**seed, false, own, bound)) {
-        // If there is no room, the other seeds are enough.
-        let _ = node.join(os::now(), *seed);
-    }
-    node.describe_seeds(&|seed| !options.seeds.contains(seed), 0);
     say(
         Level::Info,
         format_args!(
@@ -149,8 +140,7 @@ struct Mini<'s> {
     hook: Hook,
     /// `None` if the node has no key file.
     key_file: Option<Reader>,
-    /// Watches whether other nodes can reach the node's address. `None` if `--advertise` or `--bind` gives the address.
-    watch: Option<AddressWatch>,
+    discovery: Discovery<'s>,
     /// The exit status.
     status: c_int,
 }
@@ -161,7 +151,11 @@ impl Door for Mini<'_> {
     }
 
     fn poll_timeout(&self, _: &Driver<'_>) -> Instant {
-        let next = self.clients.poll_timeout().min(self.hook.poll_timeout());
+        let next = self
+            .clients
+            .poll_timeout()
+            .min(self.hook.poll_timeout())
+            .min(self.discovery.poll_timeout());
         self.key_file.as_ref().map_or(next, |file| file.poll_timeout().min(next))
     }
 
@@ -180,7 +174,7 @@ impl Door for Mini<'_> {
     fn run(&mut self, driver: &mut Driver<'_>) -> Result<(), StartError> {
         let now = os::now();
         self.update_keys(now, driver);
-        self.check_address(now, driver);
+        self.discover(now, driver);
         self.clients.run(now, &driver.poll, driver.node, &mut driver.clock.time);
         self.hook.run(now, &driver.poll, driver.node);
         Ok(())
@@ -219,28 +213,12 @@ impl Mini<'_> {
         }
     }
 
-    /// Ends the program if its next start would take a better address: see `docs/mini.md`. This function is not
-    /// inlined, so that the loop needs less of the stack.
-    #[inline(never)]
-    fn check_address(&mut self, now: Instant, driver: &mut Driver<'_>) {
-        let Some(watch) = &mut self.watch else { return };
-        if !watch.start_check_if_due(now) || driver.node.is_shutting_down() {
-            return;
-        }
-        let Status { own, joined, isolated, .. } = driver.node.status();
-        let (own, bound) = (own.address, driver.udp.bound);
-        let is_lost = advertise::has_lost_address(own);
-        let is_doubtful = watch.note_doubt(now, is_lost || isolated || !joined);
-        // Without a route, the next start would fail. At a loopback address, no other machine reaches the node.
-        let is_better = |it: Choice| {
-            it.address != own && !it.lacks_route && !advertise::is_loopback(it.address)
-        };
-        let next = || choose_address(None, bound, &known_addresses(self.options, driver));
-        let has_to_move = match voting_address::find(&driver.voting, bound) {
-            Some(voting) => voting != own,
-            None => is_doubtful && (is_lost || next().is_ok_and(is_better)),
-        };
-        if has_to_move {
+    /// Updates the seeds. Ends the program if its next start would take a better address: see `docs/mini.md`.
+    fn discover(&mut self, now: Instant, driver: &mut Driver<'_>) {
+        let has_to_move = driver.discover(now, &mut self.discovery).is_some()
+            || self.discovery.has_lost_address(now);
+        if has_to_move && !driver.node.is_shutting_down() {
+            let own = driver.node.status().own.address;
             let note = "the node needs another address now; start midge-mini again";
             say(Level::Error, format_args!("addr={own} note=\"{note}\""));
             // The node cannot hand over in order, so it gives up its leadership at once.
@@ -285,29 +263,4 @@ impl Mini<'_> {
             None => say(Level::Info, format_args!("event={name}")),
         }
     }
-}
-
-/// The addresses of `--join`, then those of members that the state directory remembers.
-fn known_addresses(options: &Options, driver: &Driver<'_>) -> Seeds {
-    let mut seeds = options.seeds.clone();
-    seeds.extend(driver.peers().iter().copied().take(SEEDS - seeds.len()));
-    seeds
-}
-
-fn choose_address(
-    given: Option<Address>,
-    bound: Address,
-    seeds: &Seeds,
-) -> Result<Choice, NoChoice> {
-    let needs_route = !seeds.is_empty();
-    advertise::choose(&Known {
-        required: given,
-        bound,
-        seeds,
-        needs_route,
-        named: false,
-        // No seed is a host name, so none is unresolved. But with `false` here, a node without seeds and without a
-        // network would choose a loopback address.
-        unresolved: true,
-    })
 }

@@ -7,7 +7,11 @@ use midge::config::validate_cluster;
 use midge::limits::TAGS_BYTES;
 use nix::sys::utsname::uname;
 
-use super::{Seeds, fail, print};
+use heapless::Vec;
+use midge::Address;
+use midge::limits::SEEDS;
+
+use super::{fail, print};
 use crate::discovery::address::{DEFAULT_PORT, parse_address};
 use crate::programs::child::CommandLine;
 use crate::runtime::{Bootstrap, Job, Settings};
@@ -52,7 +56,7 @@ const NO_ADDRESS: &str = "no IP address, such as 10.0.0.7, 10.0.0.7:7000 or [fd0
 
 pub(super) struct Options {
     pub(super) settings: Settings,
-    pub(super) seeds: Seeds,
+    pub(super) seeds: Vec<Address, SEEDS>,
     pub(super) api: &'static str,
     /// The command is `midge-mini status`.
     pub(super) is_status_command: bool,
@@ -63,7 +67,7 @@ impl Options {
     pub(super) fn read(mut arguments: Strings, environment: Strings) -> Self {
         let mut options = Self {
             settings: Settings::new("default", None, environment),
-            seeds: Seeds::new(),
+            seeds: Vec::new(),
             api: "/run/midge-mini.sock",
             is_status_command: false,
         };

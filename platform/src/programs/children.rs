@@ -14,8 +14,7 @@ use super::command_log::CommandLog;
 use super::hooks::{Feed, Hook, HookStats};
 use super::publish::Published;
 use super::{Settings, TIME_LIMIT};
-use crate::discovery::join_command::{JitterBits, JoinCommand};
-use crate::discovery::seeds::{Seeds, Source, Spares};
+use crate::discovery::seeds::{Seeds, Source};
 use crate::sys::os::{self, Reason};
 use crate::sys::poll::Poll;
 
@@ -25,9 +24,8 @@ const FINAL_WAIT: Duration = Duration::from_secs(10);
 /// The pause after a failed start.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Up to 2.1 s. Nodes that boot together run `--join-cmd` at different times, and one run of `--publish-cmd` can
-/// publish several changes.
-const JITTER: JitterBits = 21;
+/// One run of `--publish-cmd` can publish all changes of this time.
+const PUBLISH_PAUSE: Duration = Duration::from_secs(1);
 
 /// A program that writes more than this gets SIGTERM.
 const OUTPUT_BYTES: usize = 64 * 1024;
@@ -106,7 +104,7 @@ pub(crate) struct Children<'m> {
     on_event: Hook,
     on_leader: Hook,
     published: Published,
-    join_command: JoinCommand,
+    wants_seeds: bool,
     /// After the node has left or stopped, only `--on-leader` still runs, until this instant.
     ends_at: Option<Instant>,
 }
@@ -120,13 +118,10 @@ impl<'m> Children<'m> {
             on_event: Hook::new(false),
             on_leader: Hook::new(true),
             published: Published::new(settings.publish_interval),
-            join_command: JoinCommand::NEW,
+            wants_seeds: false,
             ends_at: None,
         };
         let now = os::now();
-        if children.command(Job::Seeds).is_some() {
-            children.runs[Job::Seeds as usize].check_at = Some(with_jitter(now, JITTER));
-        }
         // Reports missing programs before they are needed.
         for job in JOBS {
             let check = |command| child::check_command(command, settings.environment);
@@ -135,6 +130,11 @@ impl<'m> Children<'m> {
             }
         }
         children
+    }
+
+    /// Runs the program of `--join-cmd` once more.
+    pub(crate) const fn ask_for_seeds(&mut self) {
+        self.wants_seeds = true;
     }
 
     /// The counters of `--on-event`.
@@ -153,7 +153,7 @@ impl<'m> Children<'m> {
     pub(crate) fn handle_ends<const N: usize>(
         &mut self,
         now: Instant,
-        (seeds, spares): (&mut Seeds, &mut Spares),
+        seeds: &mut Seeds,
         node: &mut Node<N>,
         answers: &mut ClaimAnswers,
     ) {
@@ -172,9 +172,7 @@ impl<'m> Children<'m> {
                         self.log_failure(now, job, kind, &outcome);
                     }
                     Job::Seeds if self.ends_at.is_none() => {
-                        let text = &output[..outcome.written];
-                        self.join_command.has_list |=
-                            spares.take_lines(seeds, Source::Command, text);
+                        seeds.set_lines(Source::Command, &output[..outcome.written]);
                     }
                     _ => {}
                 }
@@ -188,7 +186,6 @@ impl<'m> Children<'m> {
         &mut self,
         now: Instant,
         node: &Node<N>,
-        seeks_founders: bool,
         events: &dyn Feed,
         poll: &Poll,
     ) {
@@ -203,15 +200,12 @@ impl<'m> Children<'m> {
             match job {
                 _ if !may_start => {}
                 Job::Seeds => {
-                    let (is_needed, (pause, jitter)) =
-                        self.join_command.plan(now, node, seeks_founders);
-                    runs.check_at = Some(with_jitter(now + pause, jitter));
-                    if is_needed {
+                    if core::mem::take(&mut self.wants_seeds) {
                         self.run_command(now, poll, node, job, "seeds", "");
                     }
                 }
                 Job::Publish => {
-                    runs.check_at = Some(with_jitter(now, JITTER));
+                    runs.check_at = Some(now + PUBLISH_PAUSE);
                     if let Some(list) = self.published.update(now, node) {
                         self.run_command(now, poll, node, job, "publish", &list);
                     }
@@ -431,10 +425,6 @@ fn entry_in(output: &[u8]) -> &str {
     let line = output.trim_ascii_start().split(|byte| *byte == b'\n').next().unwrap_or_default();
     let line = str::from_utf8(line.trim_ascii_end()).unwrap_or("?");
     line.strip_suffix(" replaces").unwrap_or(line).trim_ascii_end()
-}
-
-fn with_jitter(time: Instant, bits: JitterBits) -> Instant {
-    time + Duration::from_micros(os::random_or_time() & ((1 << bits) - 1))
 }
 
 #[cfg(test)]

@@ -12,9 +12,10 @@ use super::clock::ClockWatch;
 use super::lease_log::LeaseLog;
 use super::udp::{Buffer, Udp};
 use super::voting::{Voting, log_departure};
-use super::{CAPACITY, DISK, SIGNALS, Settings, StartError, UDP, fill_random};
+use super::{CAPACITY, DISK, NAMES, SIGNALS, Settings, StartError, UDP, fill_random};
 use crate::discovery::address::can_send_to;
 use crate::discovery::networks::allows;
+use crate::discovery::{self, Discovery};
 use crate::services::keys::SessionWatch;
 use crate::services::locks::Locks;
 use crate::services::messages::Messages;
@@ -71,7 +72,7 @@ pub(crate) struct Driver<'s> {
     pub(crate) voting: Voting,
     pub(crate) state: Option<StateDir>,
     /// The members in `state` have changed in this round.
-    pub(crate) has_new_peers: bool,
+    has_new_peers: bool,
     pub(crate) clock: ClockWatch,
     pub(crate) start_helper: helper::Start,
     session: SessionWatch,
@@ -163,15 +164,37 @@ impl<'s> Driver<'s> {
     }
 
     /// The members that the state directory remembers.
-    pub(crate) fn peers(&self) -> &[Address] {
+    fn peers(&self) -> &[Address] {
         self.state.as_ref().map_or(&[], |state| &state.peers)
     }
 
-    /// The other voters in the record. The node has to find them before there can be a leader.
-    pub(crate) fn other_voters(&self) -> impl Iterator<Item = Address> {
-        let record = self.node.record();
-        let others = record.state.configuration.voters().filter(|it| it.id != record.node);
-        others.map(|voter| voter.address)
+    /// `memory` has the seeds of the options.
+    pub(crate) fn discovery(&self, memory: &'s mut discovery::Memory) -> Discovery<'s> {
+        let Settings { network, council, join_file, .. } = self.settings;
+        memory.seeds.set_peers(self.peers());
+        let settings = discovery::Settings {
+            bound: self.udp.bound,
+            advertise: network.advertise,
+            founders: &council.founders,
+            nameservers: &network.dns,
+            join_file: *join_file,
+            token: NAMES,
+            start_helper: self.start_helper,
+        };
+        Discovery::new(settings, memory)
+    }
+
+    /// See [`Discovery::run`].
+    pub(crate) fn discover(
+        &mut self,
+        now: Instant,
+        discovery: &mut Discovery<'_>,
+    ) -> Option<Address> {
+        if core::mem::take(&mut self.has_new_peers) {
+            discovery.seeds.set_peers(self.peers());
+        }
+        discovery
+            .run(now, self.node, self.voting.voting_address(), &|| self.udp.has_room_to_spare())
     }
 
     /// Runs until the node has left or stopped, and the door is done.
@@ -198,6 +221,8 @@ impl<'s> Driver<'s> {
                     UDP => self.udp.handle_event(&event, &self.poll),
                     SIGNALS => self.handle_signals(door),
                     DISK => self.flush(door),
+                    // Each round reads the sources of seeds.
+                    NAMES => {}
                     _ => door.handle_event(&event),
                 }
             }

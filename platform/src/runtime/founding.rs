@@ -1,10 +1,12 @@
 //! Tells the node how to found a council, as the options say.
 
+use heapless::Vec;
 use log::Level;
 use midge::council::{Constants, FoundError, Term};
-use midge::{Duration, Instant, Node};
+use midge::limits::VOTERS;
+use midge::{Address, Duration, Instant, Node};
 
-use crate::discovery::joining::{Addresses, Joining};
+use crate::discovery::Discovery;
 use crate::runtime::settings::{Bootstrap, CouncilSettings};
 use crate::sys::logger::say;
 
@@ -20,7 +22,7 @@ pub(crate) struct Founding<'s> {
     settings: &'s CouncilSettings,
     is_told: bool,
     /// The addresses of the founders in `--bootstrap-members`; empty until all of them are known.
-    founders: Addresses,
+    founders: Vec<Address, VOTERS>,
     next_check: Instant,
     /// Why the node has refused to found a council.
     pub(crate) error: Option<FoundError>,
@@ -33,7 +35,7 @@ impl<'s> Founding<'s> {
         Self {
             settings,
             is_told: false,
-            founders: Addresses::new(),
+            founders: Vec::new(),
             next_check: Instant::ZERO,
             error: None,
             has_low_tokens: false,
@@ -47,7 +49,7 @@ impl<'s> Founding<'s> {
     }
 
     /// Whether the node is to found a council with the nodes of `--bootstrap-members`.
-    pub(crate) fn seeks_founders<const N: usize>(&self, node: &Node<N>) -> bool {
+    fn seeks_founders<const N: usize>(&self, node: &Node<N>) -> bool {
         self.settings.bootstrap == Bootstrap::Members && !node.knows_council()
     }
 
@@ -60,7 +62,7 @@ impl<'s> Founding<'s> {
     pub(crate) fn run<const N: usize>(
         &mut self,
         now: Instant,
-        joining: &Joining<'_>,
+        discovery: &Discovery<'_>,
         node: &mut Node<N>,
     ) {
         self.warn_of_weak_council(node);
@@ -69,7 +71,7 @@ impl<'s> Founding<'s> {
             Bootstrap::Alone if !self.is_told => node.found(now, constants),
             Bootstrap::FoundingClaim if !self.is_told => node.found_by_claim(now, constants),
             Bootstrap::Members if !node.knows_council() && now >= self.next_check => {
-                let Some(list) = joining.addresses_of(&self.settings.founders, node) else {
+                let Some(list) = discovery.founders(node) else {
                     return;
                 };
                 self.next_check = now + FOUNDERS_INTERVAL;

@@ -16,7 +16,6 @@ pub(crate) mod settings;
 mod start_error;
 pub(crate) mod udp;
 pub(crate) mod voting;
-pub(crate) mod voting_address;
 
 pub(crate) use crate::discovery::networks::{Network, Networks};
 pub(crate) use crate::programs::children::Job;

@@ -8,20 +8,15 @@ use midge::{Address, Instant};
 
 use super::founding::Founding;
 use super::readiness::Readiness;
-use super::{Bootstrap, DISK, Driver, Job, NAMES, StartError, fill_random};
+use super::{Bootstrap, DISK, Driver, Job, StartError, fill_random};
 use crate::api::events::{EventRecord, Events, Kind};
-use crate::discovery::advertise::{Choice, Doubt};
-use crate::discovery::join_file::Answer;
-use crate::discovery::joining::{Joining, Space};
-use crate::discovery::name_lookup::Resolvers;
-use crate::discovery::seeds::{Seeds, Source, Spares};
+use crate::discovery::{self, Discovery};
 use crate::programs::claim_answers::{ClaimAnswers, log_kept_claim};
 use crate::services::keys::log_sealing;
 use crate::services::keys::orders::KeyOrders;
 use crate::services::locks::Locks;
 use crate::services::messages::Messages;
 use crate::services::tags::Holds;
-use crate::sys::files::FILE_BYTES;
 use crate::sys::logger::say;
 use crate::sys::os;
 use crate::sys::socket::SocketPath;
@@ -29,13 +24,7 @@ use crate::sys::text::Quoted;
 
 /// The large parts of the services. Pages that are never used take no memory.
 pub(crate) struct Tables {
-    pub(crate) seeds: Seeds,
-    spares: Spares,
-    resolvers: Resolvers,
-    /// Scratch space for files.
-    file: [u8; FILE_BYTES],
-    /// What the agent has last read from `--join-file`.
-    answer: Answer,
+    pub(crate) discovery: discovery::Memory,
     pub(crate) locks: Locks,
     pub(crate) messages: Messages,
     pub(crate) events: Events,
@@ -45,11 +34,7 @@ impl Tables {
     /// All bytes of this value have to be zero, because agents use zeroed pages instead.
     pub(crate) const fn empty() -> Self {
         Self {
-            seeds: Seeds::EMPTY,
-            spares: Spares::NONE,
-            resolvers: Resolvers::IDLE,
-            file: [0; _],
-            answer: [0; _],
+            discovery: discovery::Memory::EMPTY,
             locks: Locks::EMPTY,
             messages: Messages::EMPTY,
             events: Events::EMPTY,
@@ -69,7 +54,7 @@ pub(crate) struct News {
 }
 
 pub(crate) struct Services<'s> {
-    pub(crate) joining: Joining<'s>,
+    pub(crate) discovery: Discovery<'s>,
     pub(crate) locks: &'s mut Locks,
     pub(crate) messages: &'s mut Messages,
     pub(crate) events: &'s mut Events,
@@ -94,24 +79,18 @@ impl<'s> Services<'s> {
         driver: &mut Driver<'s>,
         tables: &'s mut Tables,
     ) -> Result<Self, StartError> {
-        let Tables { seeds, spares, resolvers, file, answer, locks, messages, events } = tables;
+        let Tables { discovery, locks, messages, events } = tables;
         let (settings, takes_signals) = (driver.settings, driver.takes_signals());
-        seeds.set_addresses(Source::Peers, driver.peers());
-        let space = Space { seeds, spares, resolvers, file, answer };
-        let mut joining =
-            Joining::new(space, settings, driver.udp.bound, NAMES, driver.start_helper)?;
-        joining.wait_for_own_address(&driver.voting, &mut driver.poll, takes_signals);
-        joining.wait_for_first_address(&mut driver.poll, takes_signals);
-        let choice = joining.choose_address().map_err(StartError::Address)?;
-        warn_of_doubt(&choice);
-        start_node(driver, locks, choice.address, &settings.member.tags)?;
-        driver.other_voters().for_each(|voter| joining.seeds.add_voter(voter));
+        let (mut discovery, voting) = (driver.discovery(discovery), driver.voting.voting_address());
+        discovery.wait_for_sources(voting, &mut driver.poll, takes_signals);
+        let address = discovery.first_address(voting, &mut driver.poll, takes_signals);
+        start_node(driver, locks, address.map_err(StartError::Address)?, &settings.member.tags)?;
         let mut keys = KeyOrders::new(settings.keys.is_on(), driver.start_helper, DISK);
         let directory = driver.state.as_ref().map(|state| state.parts().1);
         keys.start(settings.keys.file, directory, driver.node, messages);
         events.begin(os::random_or_time() as u32);
         Ok(Self {
-            joining,
+            discovery,
             locks,
             messages,
             events,
@@ -142,7 +121,7 @@ impl<'s> Services<'s> {
             api,
             Quoted(status.own.name),
         ));
-        let seeds = &self.joining.seeds;
+        let seeds = &self.discovery.seeds;
         let count = seeds.targets().count();
         let plural = if count == 1 { "" } else { "s" };
         match seeds.targets().next() {
@@ -160,7 +139,7 @@ impl<'s> Services<'s> {
 
     /// When [`run`](Self::run) is due.
     pub(crate) fn poll_timeout(&self) -> Instant {
-        self.joining.poll_timeout().min(self.keys.poll_timeout(os::now()))
+        self.discovery.poll_timeout().min(self.keys.poll_timeout(os::now()))
     }
 
     /// Updates the seeds and the node's address, and founds a council if the options say so.
@@ -169,20 +148,11 @@ impl<'s> Services<'s> {
     /// The node cannot start at its new address.
     pub(crate) fn run(&mut self, driver: &mut Driver<'_>) -> Result<(), StartError> {
         let now = os::now();
-        if driver.has_new_peers {
-            self.joining.seeds.set_addresses(Source::Peers, driver.peers());
-        }
-        loop {
-            let seeks_founders = self.founding.seeks_founders(driver.node);
-            let peers = driver.state.as_ref().map_or(&[][..], |state| &state.peers);
-            self.joining.run(now, &driver.poll, driver.node, &driver.udp, peers, seeks_founders);
-            let better = self.joining.choose_better_address(driver.node);
-            let reachable =
-                || self.joining.choose_reachable_address(now, driver.node, &driver.voting);
-            let Some(address) = better.or_else(reachable) else { break };
+        self.discovery.read_sources(now, &driver.poll);
+        while let Some(address) = driver.discover(now, &mut self.discovery) {
             self.move_node(driver, address)?;
         }
-        self.founding.run(now, &self.joining, driver.node);
+        self.founding.run(now, &self.discovery, driver.node);
         if self.has_stopped {
             // A call that nobody takes would keep the loop awake.
             let _ = driver.node.poll_claim(now);
@@ -192,7 +162,6 @@ impl<'s> Services<'s> {
 
     fn move_node(&mut self, driver: &mut Driver<'_>, address: Address) -> Result<(), StartError> {
         say(Level::Info, format_args!("addr={address} note=\"new address\""));
-        self.joining.add_members(driver.node);
         // The clients learn that the leadership, the locks and the answers to their messages are lost.
         driver.node.handle_disruption(os::now());
         self.locks.lose_leases();
@@ -205,14 +174,13 @@ impl<'s> Services<'s> {
         start_node(driver, self.locks, address, &tags)?;
         self.founding = self.founding.anew();
         driver.node.advertise_always();
-        self.joining.seeds.sync_all();
         Ok(())
     }
 
     /// Handles SIGHUP.
     pub(crate) fn reload(&mut self) {
         say(Level::Info, format_args!("signal=SIGHUP note=\"reading seeds and keys again\""));
-        self.joining.reload();
+        self.discovery.reload();
         self.keys.reload();
     }
 
@@ -281,16 +249,4 @@ fn start_node(
     fill_random(random.as_flattened_mut())?;
     locks.init(address, random.map(u64::from_le_bytes));
     Ok(())
-}
-
-/// Warns if other nodes may fail to reach the address.
-fn warn_of_doubt(choice: &Choice) {
-    let why = match choice.doubt {
-        Some(Doubt::Unresolved) => "a guess, because no name has resolved yet",
-        Some(Doubt::Loopback) => "only this machine can reach this address",
-        Some(Doubt::Several) => "a guess, because there is no default route",
-        None => return,
-    };
-    let advice = "with --advertise ADDR, give the address that others reach";
-    say(Level::Warn, format_args!("addr={} note=\"{why}; {advice}\"", choice.address));
 }

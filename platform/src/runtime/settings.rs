@@ -8,7 +8,7 @@ use midge::{Address, Duration};
 
 use crate::clock::SEGMENT_PATHS;
 use crate::discovery::address::Target;
-use crate::discovery::dns::config::SERVERS;
+use crate::discovery::dns::Servers;
 use crate::discovery::networks::Networks;
 use crate::http::Access;
 use crate::programs::child::CommandLine;
@@ -50,7 +50,7 @@ pub(crate) struct NetworkSettings {
     pub(crate) advertise: Option<Address>,
     /// The networks that datagrams are accepted from; an empty list means all networks.
     pub(crate) allowed: Networks,
-    pub(crate) dns: Vec<Address, SERVERS>,
+    pub(crate) dns: Servers,
 }
 
 pub(crate) struct CouncilSettings {

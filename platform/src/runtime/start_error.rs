@@ -5,7 +5,7 @@ use core::fmt;
 use midge::ConfigError;
 use nix::errno::Errno;
 
-use crate::discovery::advertise::NoChoice;
+use crate::discovery::NoAddress;
 use crate::runtime::udp::BindError;
 use crate::services::keys::file::KeyFileError;
 use crate::state::state_dir::Unusable;
@@ -17,7 +17,7 @@ pub(crate) enum StartError {
     System(&'static str, Errno),
     Bind(BindError),
     /// There is no address at which other nodes reach this one.
-    Address(NoChoice),
+    Address(NoAddress),
     /// The path of the state directory, and why it cannot be used.
     StateDir(&'static str, Unusable),
     /// The path of the key file, and why it cannot be used.

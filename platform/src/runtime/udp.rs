@@ -7,11 +7,11 @@ use midge::limits::MTU_BYTES;
 use midge::{Address, Instant, Node, Transmit};
 use nix::errno::Errno;
 use nix::sys::socket::{
-    AddressFamily, Backlog, GetSockOpt, MsgFlags, SetSockOpt, SockType, SockaddrIn6,
-    SockaddrStorage, getsockname, listen, recvfrom, sendto, setsockopt, sockopt,
+    AddressFamily, Backlog, GetSockOpt, MsgFlags, SetSockOpt, SockType, SockaddrStorage,
+    getsockname, listen, recvfrom, sendto, setsockopt, sockopt,
 };
 
-use crate::discovery::address::{DEFAULT_PORT, scope, with_scope};
+use crate::discovery::address::DEFAULT_PORT;
 use crate::runtime::send_limit::{Receiver, SendLimit};
 use crate::runtime::{Settings, UDP};
 use crate::sys::os::{Reason, retry_while_taken};
@@ -87,8 +87,6 @@ impl Udp {
         let received = self.is_readable.then(|| receive_from(&self.socket, buffer).ok()).flatten();
         self.is_readable = received.is_some();
         let (from, len) = received?;
-        // Members know each other by addresses without a scope.
-        let from = with_scope(from, 0);
         self.limit.note_received(from);
         Some((from, &buffer[..len]))
     }
@@ -156,28 +154,22 @@ fn enlarge_buffer(socket: &Socket, option: impl GetSockOpt<Val = usize> + SetSoc
 
 /// Binds a socket to `[::]`, where it receives IPv6 and IPv4. If IPv6 is missing or switched off, binds it to `0.0.0.0`
 /// instead. Also returns whether the socket is IPv6.
-pub(crate) fn open_any(port: u16, kind: SockType) -> Result<(Socket, bool), Errno> {
+fn open_any(port: u16, kind: SockType) -> Result<(Socket, bool), Errno> {
     match open(Address::v6([0; 16], port), kind) {
         Err(Errno::EADDRNOTAVAIL | Errno::EAFNOSUPPORT) => open(Address::v4([0; 4], port), kind),
         result => result,
     }
 }
 
-/// Reads one datagram. Returns the sender with its scope, and the length.
-pub(crate) fn receive_from(socket: &Socket, space: &mut [u8]) -> Result<(Address, usize), Errno> {
+/// Reads one datagram. Returns the sender and the length.
+fn receive_from(socket: &Socket, space: &mut [u8]) -> Result<(Address, usize), Errno> {
     let (len, from) = recvfrom::<SockaddrStorage>(socket.raw(), space)?;
     let Some(from) = from else { return Ok((Address::NONE, len)) };
-    let scope = from.as_sockaddr_in6().map_or(0, SockaddrIn6::scope_id);
-    Ok((with_scope(from_system(&from), scope), len))
+    Ok((from_system(&from), len))
 }
 
 /// Sends one datagram. `v6`: whether the socket is IPv6.
-pub(crate) fn send_to(
-    socket: &Socket,
-    datagram: &[u8],
-    to: Address,
-    v6: bool,
-) -> Result<(), Errno> {
+fn send_to(socket: &Socket, datagram: &[u8], to: Address, v6: bool) -> Result<(), Errno> {
     let to = to_system(to, v6);
     sendto(socket.raw(), datagram, &to, MsgFlags::empty()).map(|_| ())
 }
@@ -227,46 +219,6 @@ pub(crate) fn listen_tcp(
     listening.map_err(|error| BindError { option, address, error, may_lose_vote: false })
 }
 
-/// Begins to connect over TCP. The socket is writable when the connection is established, or has failed.
-pub(crate) fn connect_tcp(to: Address) -> Result<Socket, Errno> {
-    let v6 = to.octets_v4().is_none();
-    let socket = socket(v6, SockType::Stream)?;
-    match socket.connect(&to_system(to, v6)) {
-        Ok(()) | Err(Errno::EINPROGRESS) => Ok(socket),
-        Err(error) => Err(error),
-    }
-}
-
-/// The address from which the machine sends to `target`. The port of the result means nothing. No datagram is sent.
-pub(crate) fn source_address(target: Address) -> Result<Address, Errno> {
-    let v6 = target.octets_v4().is_none();
-    find_source(&socket(v6, SockType::Datagram)?, target, v6)
-}
-
-/// Whether the machine has this address; `None` if the agent cannot find that out, because descriptors, ports or memory
-/// are used up. No datagram is sent: this function only asks the system which source address a datagram to `address`
-/// would have. This is `address` itself if the machine has it.
-pub(crate) fn has_address(address: Address) -> Option<bool> {
-    let v6 = address.octets_v4().is_none();
-    let socket = socket(v6, SockType::Datagram).ok()?;
-    // An interface may have two IPv4 addresses in one network. Without `bind`, the system would choose the first one as
-    // the source even if `address` is the second one.
-    let bound = if v6 { Ok(()) } else { socket.bind(&to_system(address.with_port(0), v6)) };
-    // With the setting `net.ipv4.ip_nonlocal_bind`, `bind` accepts every IPv4 address. But `find_source` calls
-    // `connect`, which fails if the machine does not have the address.
-    match bound.and_then(|()| find_source(&socket, address, v6)) {
-        Ok(source) => Some(source.ip() == address.ip()),
-        // Without a free port, `bind` returns the first error, and `connect` the second one.
-        Err(Errno::EADDRINUSE | Errno::EAGAIN | Errno::ENOBUFS | Errno::ENOMEM) => None,
-        Err(_) => Some(false),
-    }
-}
-
-fn find_source(socket: &Socket, target: Address, v6: bool) -> Result<Address, Errno> {
-    socket.connect(&to_system(target, v6))?;
-    local_address(socket)
-}
-
 fn socket(v6: bool, kind: SockType) -> Result<Socket, Errno> {
     let family = if v6 { AddressFamily::Inet6 } else { AddressFamily::Inet };
     let socket = Socket::new(family, kind)?;
@@ -300,8 +252,8 @@ fn to_system(address: Address, v6: bool) -> SockaddrStorage {
     match address.octets_v4() {
         Some(octets) if !v6 => SocketAddrV4::new(Ipv4Addr::from(octets), address.port()).into(),
         _ => {
-            let ip = Ipv6Addr::from(*with_scope(address, 0).octets());
-            SocketAddrV6::new(ip, address.port(), 0, scope(address)).into()
+            let ip = Ipv6Addr::from(*address.octets());
+            SocketAddrV6::new(ip, address.port(), 0, 0).into()
         }
     }
 }

@@ -11,9 +11,6 @@ use nix::unistd::{Whence, fsync, lseek, read};
 
 use crate::sys::os::write_all;
 
-/// The space for `/etc/hosts` or `/etc/resolv.conf`, in bytes.
-pub(crate) const FILE_BYTES: usize = 65_536;
-
 /// Reads a file, or as many whole lines as fit.
 ///
 /// # Errors
@@ -24,30 +21,6 @@ pub(crate) fn read_file<'a>(path: &str, space: &'a mut [u8]) -> Result<&'a [u8],
     // This call refuses pipes, because a pipe without a writer would look like an empty file.
     lseek(&file, 0, Whence::SeekSet)?;
     read_all(file, space)
-}
-
-/// Reads a file of any length, and shows it to `see` in pieces of whole lines. Each line must end with a line feed.
-///
-/// # Errors
-/// Those of open(2) and read(2); `EOVERFLOW` for a line that does not fit into `space`.
-pub(crate) fn read_in_pieces(
-    path: &str,
-    space: &mut [u8],
-    see: &mut dyn FnMut(&[u8]),
-) -> Result<(), Errno> {
-    let file = open_file(path)?;
-    let mut kept = 0;
-    loop {
-        let len = kept + read_bytes(&file, &mut space[kept..])?;
-        if len < space.len() {
-            see(&space[..len]);
-            return Ok(());
-        }
-        let end = space.iter().rposition(|byte| *byte == b'\n').ok_or(Errno::EOVERFLOW)? + 1;
-        see(&space[..end]);
-        space.copy_within(end.., 0);
-        kept = len - end;
-    }
 }
 
 /// Opens a file for reading. If the file is a pipe, this function does not wait for a writer.
@@ -208,19 +181,6 @@ mod tests {
         // These sums are from the test suite of the authors of FNV.
         assert_eq!(checksum(b""), 0xcbf2_9ce4_8422_2325);
         assert_eq!(checksum(b"foobar"), 0x8594_4171_f739_67e8);
-    }
-
-    #[test]
-    fn pieces_of_a_file_have_whole_lines_and_lose_nothing() {
-        let path = "/proc/self/limits";
-        let mut text = Vec::new();
-        let mut see = |piece: &[u8]| {
-            assert!(piece.last().is_none_or(|byte| *byte == b'\n'), "{piece:?}");
-            text.extend_from_slice(piece);
-        };
-        assert_eq!(read_in_pieces(path, &mut [0; 200], &mut see), Ok(()));
-        assert_eq!(text, std::fs::read(path).unwrap());
-        assert_eq!(read_in_pieces(path, &mut [0; 8], &mut |_| {}), Err(Errno::EOVERFLOW));
     }
 
     #[test]

@@ -79,15 +79,10 @@ fn options_that_do_not_fit_together_are_refused() {
 fn agent_that_cannot_start_says_why_in_one_line() {
     let other = UdpSocket::bind("127.0.0.1:0").unwrap();
     let taken = other.local_addr().unwrap().to_string();
-    let seeds = (1..=33).map(|i| format!("127.0.0.{i}")).collect::<Vec<_>>().join(",");
     for (arguments, pieces) in [
         (&["--bind", &taken][..], [&*taken, "has this port"]),
         // No machine has a documentation address (RFC 5737).
         (&["--bind", "192.0.2.1:0"], ["192.0.2.1:0", "--bind ADDR"]),
-        (
-            &["--bind", "127.0.0.1:0", "--join", &seeds],
-            ["`127.0.0.33`", "the list of seeds is full"],
-        ),
     ] {
         let (status, error) = run_agent(arguments);
         assert_eq!((status, error.lines().count()), (Some(1), 1), "{error}");

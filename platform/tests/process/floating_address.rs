@@ -4,21 +4,16 @@
 
 use std::process::Command;
 
-use crate::changed_address::wait_for_leader;
 use crate::harness::{Agent, Directory, Options, Running};
-use crate::late_network::{in_network, ip, ip_lines, start_on_other_host, wait_for_link};
+use crate::late_network::{
+    ONE_ADDRESS, anywhere, in_network, ip, ip_lines, start_neighbour, state_in, wait_for_leader,
+    wait_for_link,
+};
 
 const FLOATING: &str = "10.2.0.100";
 
 /// keepalived adds a floating address in this form.
 const SINGLE: &str = "10.2.0.100/32";
-
-/// Starts a founder on the machine of the test.
-fn start_founder(directory: &Directory) -> Agent {
-    let state = format!("--state-dir={}", directory.path("state").display());
-    let (join, more) = (vec![FLOATING.into()], vec!["--bootstrap".into(), state]);
-    Agent::start(&Options { bind: "0.0.0.0:6434".into(), join, more, ..Options::default() })
-}
 
 /// Moves the floating address to the machine of this agent.
 fn move_address(to: &Running) {
@@ -34,11 +29,11 @@ fn move_address(to: &Running) {
 #[test]
 fn holder_of_a_floating_seed_advertises_its_main_address_and_contacts_the_next_holder() {
     in_network("", || {
-        let host = ["--bind=0.0.0.0:6434", "--advertise=10.2.0.3", "--period=200"];
-        let (other, _directory) = start_on_other_host(&host);
+        let (other, _directory) = start_neighbour(&[]);
         ip(&["addr", "add", SINGLE, "dev", "near"]);
         let directory = Directory::new();
-        let founder = start_founder(&directory);
+        let founder =
+            Agent::start(&anywhere(&["--join", FLOATING, "--bootstrap", &state_in(&directory)]));
         wait_for_leader(&founder, "10.2.0.2:6434", 0);
         move_address(&other);
         founder.wait_for_state("10.2.0.3:6434", "alive");
@@ -47,36 +42,29 @@ fn holder_of_a_floating_seed_advertises_its_main_address_and_contacts_the_next_h
 
 /// In each case, the only seed is an address of this machine.
 #[test]
-fn own_seed_is_advertised_unless_it_is_a_second_address_at_which_no_route_starts() {
-    let interfaces = "\
-        link add near type veth peer name tunnel
-        link set near up
-        link set tunnel up
-        addr add 10.2.0.2/24 dev near
-        addr add fd00::2/64 dev near nodad";
-    let labelled = "addr add 10.2.0.100/32 dev near label near:1\naddr add 10.2.0.101/32 dev near";
-    let source =
-        "addr add 10.2.0.100/32 dev near\nroute change 10.2.0.0/24 dev near src 10.2.0.100";
-    let floating_source = source.replace("/32", "/24");
+fn first_node_advertises_its_seed_unless_that_is_a_second_address_in_its_network() {
     for (commands, seed, advertised) in [
-        (labelled, FLOATING, "10.2.0.2:6434"),
-        // The link has no carrier yet.
-        ("addr add 10.2.0.100/32 dev near\nlink set tunnel down", FLOATING, "10.2.0.2:6434"),
-        (&floating_source, "10.2.0.2", "10.2.0.2:6434"),
-        ("addr add 127.0.0.2/32 dev lo", "127.0.0.2", "127.0.0.2:6434"),
-        ("addr add 10.2.0.254/32 dev near", "10.2.0.254", "10.2.0.2:6434"),
-        ("addr add fd00::100/128 dev near nodad preferred_lft 0", "[fd00::100]", "[fd00::2]:6434"),
-        (source, FLOATING, "10.2.0.100:6434"),
-        ("addr add 10.2.0.100/32 dev tunnel", FLOATING, "10.2.0.100:6434"),
-        ("addr add fd00::100/128 dev near nodad", "[fd00::100]", "[fd00::100]:6434"),
-        ("addr add fd00::100/64 dev near nodad", "[fd00::2]", "[fd00::2]:6434"),
+        (
+            "addr add 10.2.0.100/32 dev near\naddr add 10.2.0.101/32 dev near",
+            FLOATING,
+            "10.2.0.2:6434",
+        ),
+        ("addr add 10.2.0.254/24 dev near", "10.2.0.254", "10.2.0.2:6434"),
+        (
+            "addr add 10.3.0.1/32 dev other\nroute add default via 10.2.0.9",
+            "10.3.0.1",
+            "10.3.0.1:6434",
+        ),
+        ("addr add fd00::2/64 dev near nodad", "[fd00::2]", "[fd00::2]:6434"),
+        ("", "127.0.0.1", "127.0.0.1:6434"),
     ] {
-        in_network(interfaces, || {
+        in_network(ONE_ADDRESS, || {
             wait_for_link("near");
             ip_lines(commands);
             let (bind, join) = ("[::]:6434".into(), vec![seed.into()]);
             let agent = Agent::start(&Options { bind, join, ..Options::default() });
             assert_eq!(agent.addr(), advertised, "{commands}");
+            agent.wait_for_log(&["event=joined members=1"]);
         });
     }
 }

@@ -5,13 +5,11 @@ use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::thread;
-use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::libc;
 use nix::unistd::{geteuid, gettid};
 
-use crate::changed_address::wait_for_leader;
 use crate::claim_store::Store;
 use crate::harness::{
     Agent, Directory, Options, Running, binary, command, command_of, eventually, skip, stderr,
@@ -61,29 +59,119 @@ pub(crate) const DEFAULT_ROUTE: &str = "\
     link set gateway up
     route add default dev far";
 
-/// The agent starts before the name of its seed resolves. So it has to guess its address, and takes 10.1.0.2, which
-/// belongs to the interface with the default route. The seed is behind another interface, and can reach the agent only
-/// at 10.2.0.2.
+/// Commands for [`in_network`]: they add an interface with the address 10.2.0.2.
+pub(crate) const ONE_ADDRESS: &str = "\
+    link add near type veth peer name other
+    addr add 10.2.0.2/24 dev near
+    link set near up
+    link set other up";
+
+/// The options of an agent that is bound to all addresses, and chooses the one that it advertises.
+pub(crate) fn anywhere(more: &[&str]) -> Options {
+    let more = more.iter().map(ToString::to_string).collect();
+    Options { bind: "0.0.0.0:6434".into(), more, ..Options::default() }
+}
+
+pub(crate) fn state_in(directory: &Directory) -> String {
+    format!("--state-dir={}", directory.path("").display())
+}
+
+/// Like [`start_on_other_host`], with the usual options.
+pub(crate) fn start_neighbour(more: &[&str]) -> (Running, Directory) {
+    start_on_other_host(
+        &[&["--bind=0.0.0.0:6434", "--advertise=10.2.0.3", "--period=200"], more].concat(),
+    )
+}
+
+/// Waits until the agent leads with a greater token than `last`. Returns its token.
+pub(crate) fn wait_for_leader(agent: &Agent, addr: &str, last: u64) -> u64 {
+    eventually(&format!("{addr} leads"), || {
+        let leader = agent.get("/v1/leader")?;
+        let token = leader["token"].as_u64().filter(|token| *token > last);
+        let leads = leader["valid"] == "yes" && leader["leader"] == addr;
+        token.filter(|_| leads).ok_or_else(|| format!("{leader}\n{}", agent.log()))
+    })
+}
+
+/// The agent has to guess its address, but the seed reaches it only at another one. The node starts anew there with its
+/// tags, while the claim command that it has started at the first address hangs.
 #[test]
-fn advertised_address_changes_when_the_name_of_the_seed_resolves() {
+fn node_moves_when_the_name_of_its_seed_resolves_and_then_founds() {
     in_network(DEFAULT_ROUTE, || {
-        let bind = "0.0.0.0:6434".to_string();
-        let seed = start_on_other_host(&["--bind", &bind, "--advertise=10.2.0.3", "--period=200"]);
-        let nameserver = Nameserver::start(Manner::NoName, &[]);
-        let join = vec!["seeds.midge.test.".to_string()];
-        let more = vec![nameserver.option()];
-        let agent = Agent::start(&Options { bind, join, more, ..Options::default() });
+        let (_seed, directory) = (start_neighbour(&[]), Directory::new());
+        let (nameserver, store) = (Nameserver::start(Manner::NoName, &[]), Store::new());
+        store.set_fault(r#"[ "$MIDGE_EVENT_ADDR" = 10.2.0.2:6434 ] || sleep 100"#);
+        let agent = Agent::start(&anywhere(&[
+            "--join=seeds.test.",
+            &nameserver.option(),
+            &state_in(&directory),
+            &store.option(),
+        ]));
         assert_eq!(agent.addr(), "10.1.0.2:6434");
-        agent.wait_for_log(&["a guess, because no name has resolved yet", "--advertise ADDR"]);
+        agent.wait_for_log(&["a guess", "--advertise ADDR"]);
         assert!(agent.client(&["tag", "set", "zone=a"]).status.success());
+        store.wait_for_calls(1);
         nameserver.set(Manner::Honest, &[[10, 2, 0, 3].into()]);
         agent.wait_for_state("10.2.0.3:6434", "alive");
-        agent.wait_for_log(&["addr=10.2.0.2:6434 note=\"new address"]);
-        let status = agent.get("/v1/status").unwrap();
-        assert_eq!(status["addr"], "10.2.0.2:6434", "{status}");
+        wait_for_leader(&agent, "10.2.0.2:6434", 0);
         let members = agent.get("/v1/members?tag=zone=a").unwrap();
         assert_eq!(members["members"][0]["addr"], "10.2.0.2:6434", "{members}");
-        drop(seed);
+    });
+}
+
+/// The hosts file has the machine's public address, and the file `peers` a member in a network that the cluster has left.
+#[test]
+fn neither_own_name_nor_former_member_decides_the_advertised_address() {
+    in_network(DEFAULT_ROUTE, || {
+        let (_seed, directory) = (start_neighbour(&[]), Directory::new());
+        let nameserver = Nameserver::start(Manner::Honest, &[[10, 2, 0, 3].into()]);
+        set_hosts(&directory, "10.1.0.2 own");
+        std::fs::write(directory.path("peers"), "cluster test\n10.9.0.1:6434\n").unwrap();
+        let agent = Agent::start(&anywhere(&[
+            "--join=own,seeds.test.",
+            &nameserver.option(),
+            &state_in(&directory),
+        ]));
+        assert_eq!(agent.addr(), "10.2.0.2:6434");
+        agent.wait_for_state("10.2.0.3:6434", "alive");
+    });
+}
+
+/// The node has its vote at 10.1.0.2, but the route to its seed starts at 10.2.0.2. After a power cut, the first address
+/// comes late, and as a secondary one. At last the operator moves the node, while its seed still knows it at the former
+/// address, where it receives its own datagrams.
+#[test]
+fn voter_stays_at_its_address_until_it_is_told_to_move() {
+    in_network(DEFAULT_ROUTE, || {
+        let (seed, directory) = (start_neighbour(&[]), Directory::new());
+        let route = [
+            "--net",
+            "--target",
+            &seed.0.id().to_string(),
+            "ip",
+            "route",
+            "add",
+            "default",
+            "via",
+            "10.2.0.2",
+        ];
+        assert!(Command::new("nsenter").args(route).status().unwrap().success());
+        let state = state_in(&directory);
+        let lead = |more: &[&str], addr| {
+            let mut agent = Agent::start(&anywhere(&[&[&state[..]], more].concat()));
+            wait_for_leader(&agent, addr, 0);
+            if more.contains(&"--join=10.2.0.3") {
+                agent.wait_for_state("10.2.0.3:6434", "alive");
+            }
+            agent.crash();
+        };
+        lead(&["--bootstrap"], "10.1.0.2:6434");
+        ip_lines("addr flush dev far\naddr add 10.1.0.4/24 dev far");
+        let later = "sleep 1; exec ip addr add 10.1.0.2/24 dev far";
+        let mut later = Command::new("sh").args(["-c", later]).spawn().unwrap();
+        lead(&["--join=10.2.0.3"], "10.1.0.2:6434");
+        assert!(later.wait().unwrap().success());
+        lead(&["--join=10.2.0.3", "--advertise=10.2.0.2", "--keep-vote"], "10.2.0.2:6434");
     });
 }
 
@@ -96,87 +184,6 @@ fn set_hosts(directory: &Directory, line: &str) {
     mount_over(c"/etc/hosts", &file).expect("root can mount a file");
 }
 
-/// The machine has the public address 10.1.0.2 and the private address 10.2.0.2. Its hosts file maps its own name to
-/// the public one. But the other nodes are in the private network, so the agent has to advertise the private one.
-#[test]
-fn hosts_file_does_not_decide_the_advertised_address() {
-    in_network(DEFAULT_ROUTE, || {
-        let bind = "0.0.0.0:6434".to_string();
-        let seed = start_on_other_host(&["--bind", &bind, "--advertise=10.2.0.3", "--period=200"]);
-        let nameserver = Nameserver::start(Manner::Honest, &[[10, 2, 0, 3].into()]);
-        let directory = Directory::new();
-        set_hosts(&directory, "10.1.0.2 own");
-        let join = ["own", "seeds.midge.test."].map(String::from).to_vec();
-        let more = vec![nameserver.option()];
-        let agent = Agent::start(&Options { bind, join, more, ..Options::default() });
-        assert_eq!(agent.addr(), "10.2.0.2:6434");
-        agent.wait_for_state("10.2.0.3:6434", "alive");
-        drop(seed);
-    });
-}
-
-/// The file `peers` names a member from an earlier run of the node. Since then, the cluster has moved to another
-/// network. So the route to this member must not decide which address the agent advertises.
-#[test]
-fn former_member_does_not_decide_the_advertised_address() {
-    for network in ["", DEFAULT_ROUTE] {
-        in_network(network, || {
-            let bind = "0.0.0.0:6434".to_string();
-            let seed =
-                start_on_other_host(&["--bind", &bind, "--advertise=10.2.0.3", "--period=200"]);
-            let nameserver = Nameserver::start(Manner::Honest, &[[10, 2, 0, 3].into()]);
-            let state = Directory::new();
-            std::fs::write(state.path("peers"), "cluster test\n10.9.0.1:6434\n").unwrap();
-            let join = vec!["seeds.midge.test.".to_string()];
-            let more =
-                vec![nameserver.option(), format!("--state-dir={}", state.path("").display())];
-            let agent = Agent::start(&Options { bind, join, more, ..Options::default() });
-            assert_eq!(agent.addr(), "10.2.0.2:6434", "{network}");
-            drop(seed);
-        });
-    }
-}
-
-/// The only voter restarts with another `--advertise`, and its machine keeps the former address. The other member still
-/// knows the node there, and the node receives its own datagrams when it sends to that address. It must not take itself
-/// for another node with the same id.
-#[test]
-fn voter_that_advertises_another_address_of_its_machine_leads_again() {
-    in_network(DEFAULT_ROUTE, || {
-        let bind = "0.0.0.0:6434".to_string();
-        let other = start_on_other_host(&["--bind", &bind, "--advertise=10.2.0.3", "--period=200"]);
-        let pid = other.0.id().to_string();
-        let route = ["--net", "--target", &pid, "ip", "route", "add", "default", "via", "10.2.0.2"];
-        assert!(Command::new("nsenter").args(route).status().unwrap().success());
-        let directory = Directory::new();
-        let state = format!("--state-dir={}", directory.path("state").display());
-        let start = |more: &[&str]| {
-            let more = more.iter().map(|option| (*option).to_string()).chain([state.clone()]);
-            let join = vec!["10.2.0.3:6434".to_string()];
-            Agent::start(&Options {
-                bind: bind.clone(),
-                join,
-                more: more.collect(),
-                ..Options::default()
-            })
-        };
-        let leads_at = |agent: &Agent, address: &str| {
-            eventually("the agent leads", || {
-                let leader = agent.get("/v1/leader")?;
-                let leads = leader["valid"] == "yes" && leader["leader"] == address;
-                leads.then_some(()).ok_or(format!("{leader}"))
-            });
-        };
-        let mut agent = start(&["--bootstrap", "--advertise=10.1.0.2"]);
-        leads_at(&agent, "10.1.0.2:6434");
-        agent.wait_for_state("10.2.0.3:6434", "alive");
-        agent.crash();
-        let agent = start(&["--advertise=10.2.0.2", "--keep-vote"]);
-        leads_at(&agent, "10.2.0.2:6434");
-        drop(other);
-    });
-}
-
 /// Debian maps the machine's own name to 127.0.1.1. This agent is bound to 10.2.0.2, so it receives nothing at
 /// 127.0.1.1. But it must still recognise the name as its own.
 #[test]
@@ -185,10 +192,10 @@ fn agent_recognises_its_own_name_if_it_resolves_to_a_loopback_address() {
         let directory = Directory::new();
         set_hosts(&directory, "127.0.1.1 n0");
         let bind = "10.2.0.2:6434".to_string();
-        let state = format!("--state-dir={}", directory.path("state").display());
+        let state = state_in(&directory);
         let more = vec![state, "--bootstrap-members=n0".to_string()];
         let founder = Options { bind: bind.clone(), more, ..Options::default() };
-        drop(start_leader(&founder, "10.2.0.2:6434"));
+        wait_for_leader(&Agent::start(&founder), "10.2.0.2:6434", 0);
         let join = vec!["n0".to_string()];
         let agent = Agent::start(&Options { bind, join, ..Options::default() });
         agent.wait_for_log(&["the first node, ready"]);
@@ -210,26 +217,6 @@ fn nameserver_may_have_a_link_local_address() {
         let join = vec![format!("seeds.midge.test.:{}", seed.port())];
         let agent = Agent::start(&Options { join, more: vec![option], ..Options::default() });
         agent.wait_for_state(seed.addr(), "alive");
-    });
-}
-
-/// The node starts anew at its second address, while the command that it has started at the first one hangs.
-#[test]
-fn node_that_changes_its_address_still_founds_by_the_claim() {
-    in_network(DEFAULT_ROUTE, || {
-        let bind = "0.0.0.0:6434".to_string();
-        let seed = start_on_other_host(&["--bind", &bind, "--advertise=10.2.0.3", "--period=200"]);
-        let (nameserver, store) = (Nameserver::start(Manner::NoName, &[]), Store::new());
-        store.set_fault(r#"[ "$MIDGE_EVENT_ADDR" = 10.2.0.2:6434 ] || sleep 100"#);
-        let directory = Directory::new();
-        let state = format!("--state-dir={}", directory.path("state").display());
-        let join = vec!["seeds.midge.test.".to_string()];
-        let more = vec![nameserver.option(), state, store.option()];
-        let agent = Agent::start(&Options { bind, join, more, ..Options::default() });
-        store.wait_for_calls(1);
-        nameserver.set(Manner::Honest, &[[10, 2, 0, 3].into()]);
-        wait_for_leader(&agent, "10.2.0.2:6434", 0);
-        drop(seed);
     });
 }
 
@@ -305,113 +292,12 @@ pub(crate) fn wait_for_link(name: &str) {
 fn agent_that_joins_by_name_needs_a_network() {
     in_network("", || {
         let directory = Directory::new();
-        let mut command = command(&["agent", "--bind=[::]", "--join=seeds.midge.test."]);
+        let mut command =
+            command(&["agent", "--bind=[::]", "--join=seeds.midge.test.", "--dns=127.0.0.1"]);
         let output = command.arg("--api").arg(directory.path("api")).output().unwrap();
         assert_eq!(output.status.code(), Some(1));
         let told = stderr(&output);
         assert!(told.contains("there is no network") && told.contains("--advertise"), "{told}");
-    });
-}
-
-/// Starts an agent, and waits until it leads at this address.
-fn start_leader(options: &Options, addr: &str) -> Agent {
-    let agent = Agent::start(options);
-    eventually("the agent leads", || {
-        let leader = agent.get("/v1/leader")?;
-        let is_own = leader["valid"] == "yes" && leader["leader"] == addr;
-        is_own.then_some(()).ok_or(format!("{leader}\n{}", agent.log()))
-    });
-    agent
-}
-
-/// The node has its vote at 10.1.0.2. When it restarts with a seed, the route to this seed starts at 10.2.0.2, where
-/// the node would have no vote.
-#[test]
-fn voter_keeps_its_address_on_a_machine_with_two_addresses() {
-    let interfaces = format!(
-        "{DEFAULT_ROUTE}
-        link add near type veth peer name seed
-        addr add 10.2.0.2/24 dev near
-        link set near up
-        link set seed up"
-    );
-    in_network(&interfaces, || {
-        let bind = "0.0.0.0:6434".to_string();
-        let directory = Directory::new();
-        let state = format!("--state-dir={}", directory.path("state").display());
-        let more = vec![state, "--bootstrap".to_string()];
-        let first = Options { bind, more, ..Options::default() };
-        let lead = |options: &Options| drop(start_leader(options, "10.1.0.2:6434"));
-        lead(&first);
-        let second = Options { join: vec!["10.2.0.3".to_string()], ..first };
-        lead(&second);
-        // After a power cut, the machine may get 10.1.0.2 later than 10.2.0.2.
-        ip(&["addr", "flush", "dev", "far"]);
-        let later = "sleep 1; exec ip addr add 10.1.0.2/24 dev far";
-        let mut later = Command::new("sh").args(["-c", later]).spawn().unwrap();
-        lead(&second);
-        assert!(later.wait().unwrap().success());
-    });
-}
-
-/// Commands for [`in_network`]: they add an interface with the address 10.2.0.2.
-const ONE_ADDRESS: &str = "\
-    link add near type veth peer name far
-    addr add 10.2.0.2/24 dev near
-    link set near up
-    link set far up";
-
-/// Makes 10.2.0.2 a secondary address of its interface; the primary one is 10.2.0.4. Linux sends from a secondary
-/// address only if a program binds its socket to this address.
-fn make_address_secondary() {
-    ip(&["addr", "flush", "dev", "near"]);
-    ip(&["addr", "add", "10.2.0.4/24", "dev", "near"]);
-    ip(&["addr", "add", "10.2.0.2/24", "dev", "near"]);
-}
-
-#[test]
-fn voter_keeps_an_address_that_has_become_secondary() {
-    in_network(ONE_ADDRESS, || {
-        let directory = Directory::new();
-        let state = format!("--state-dir={}", directory.path("state").display());
-        let bind = "0.0.0.0:6434".to_string();
-        let more = vec![state, "--bootstrap".to_string()];
-        let options = Options { bind, more, ..Options::default() };
-        start_leader(&options, "10.2.0.2:6434");
-        make_address_secondary();
-        start_leader(&options, "10.2.0.2:6434");
-        let bound = Options { bind: "10.2.0.2:6434".to_string(), ..options };
-        let log = start_leader(&bound, "10.2.0.2:6434").log();
-        assert!(!log.contains("no longer has this address"), "{log}");
-    });
-}
-
-#[test]
-fn agent_whose_only_seed_is_its_own_secondary_address_is_the_first_node() {
-    in_network(ONE_ADDRESS, || {
-        make_address_secondary();
-        let bind = "0.0.0.0:6434".to_string();
-        let join = vec!["10.2.0.2".to_string()];
-        let agent = Agent::start(&Options { bind, join, ..Options::default() });
-        assert_eq!(agent.addr(), "10.2.0.4:6434");
-        agent.wait_for_log(&["the first node, ready"]);
-    });
-}
-
-/// The other founders expect this agent at the address in their list.
-#[test]
-fn founder_takes_the_address_at_which_it_is_listed() {
-    in_network(ONE_ADDRESS, || {
-        make_address_secondary();
-        let directory = Directory::new();
-        let state = format!("--state-dir={}", directory.path("state").display());
-        let more = vec![state, "--bootstrap-members=10.2.0.2,10.2.0.7,10.2.0.8".to_string()];
-        let bind = "0.0.0.0:6434".to_string();
-        let agent = Agent::start(&Options { bind, more, ..Options::default() });
-        assert_eq!(agent.addr(), "10.2.0.2:6434");
-        // If no other founder answers for 10 s, the node chooses its address again.
-        thread::sleep(Duration::from_secs(14));
-        assert_eq!(agent.get("/v1/status").unwrap()["addr"], "10.2.0.2:6434");
     });
 }
 

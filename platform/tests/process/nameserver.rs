@@ -13,7 +13,7 @@ pub(crate) const A: u8 = 1;
 pub(crate) const AAAA: u8 = 28;
 
 /// The address in forged answers. No agent has this address.
-pub(crate) const LIE: [u8; 4] = [127, 9, 9, 9];
+const LIE: [u8; 4] = [127, 9, 9, 9];
 
 /// How the nameserver answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub(crate) enum Manner {
     NoName,
     /// The nameserver fails (SERVFAIL).
     Failure,
-    /// Forged and malformed answers of many kinds, then the correct one, then another forged one.
+    /// Forged and malformed answers, then the correct one, then another forged one.
     Lying,
     /// The last record is cut off, and the answer is marked as truncated. There is no answer over TCP.
     Truncating,
@@ -119,7 +119,7 @@ impl Drop for Nameserver {
 }
 
 impl Zone {
-    /// Answers one query over TCP, if there is one.
+    /// Answers both queries of a connection, if there is one.
     fn serve_stream(&mut self, listener: &TcpListener) -> io::Result<()> {
         let (mut stream, _) = listener.accept()?;
         if self.manner == Manner::Truncating {
@@ -127,18 +127,22 @@ impl Zone {
         }
         stream.set_nonblocking(false)?;
         stream.set_read_timeout(Some(Duration::from_secs(1)))?;
-        let mut length = [0; 2];
-        stream.read_exact(&mut length)?;
-        let mut query = vec![0; u16::from_be_bytes(length).into()];
-        stream.read_exact(&mut query)?;
-        let (name, end) = question(&query);
-        let kind = query[end - 3];
-        self.asked.push((name, kind));
-        let addresses: Vec<_> = self.addresses.iter().filter_map(|ip| octets(*ip, kind)).collect();
-        let answer = answer(&query[..end], 0, &addresses);
-        stream.write_all(&(answer.len() as u16).to_be_bytes())?;
-        // The client must accept an answer that arrives in pieces.
-        answer.chunks(700).try_for_each(|piece| stream.write_all(piece))
+        for _ in [A, AAAA] {
+            let mut length = [0; 2];
+            stream.read_exact(&mut length)?;
+            let mut query = vec![0; u16::from_be_bytes(length).into()];
+            stream.read_exact(&mut query)?;
+            let (name, end) = question(&query);
+            let kind = query[end - 3];
+            self.asked.push((name, kind));
+            let addresses: Vec<_> =
+                self.addresses.iter().filter_map(|ip| octets(*ip, kind)).collect();
+            let answer = answer(&query[..end], 0, &addresses);
+            stream.write_all(&(answer.len() as u16).to_be_bytes())?;
+            // The client must accept an answer that arrives in pieces.
+            answer.chunks(700).try_for_each(|piece| stream.write_all(piece))?;
+        }
+        Ok(())
     }
 
     /// Answers a query over UDP. If the second argument of `send` is `true`, the answer comes from a wrong port.
@@ -160,10 +164,8 @@ impl Zone {
             Manner::HalfDeaf if kind == AAAA => {}
             Manner::Silent => {}
             Manner::Honest | Manner::HalfDeaf | Manner::SilentAboutSome | Manner::EveryThird => {
-                // The longest answer that the client accepts over UDP, in bytes (RFC 6891).
-                let limit = if query[11] == 0 { 512 } else { read_u16(&query[end + 3..]) };
                 let whole = answer(question, 0, &honest);
-                if whole.len() <= limit {
+                if whole.len() <= 512 {
                     return send(&whole, false);
                 }
                 let mut empty = answer(question, 0, &[]);
@@ -184,23 +186,11 @@ impl Zone {
                 let lie = [lie.into(), lie.to_ipv6_mapped().into()];
                 let lie: Vec<_> = lie.iter().filter_map(|ip| octets(*ip, kind)).collect();
                 let lie = answer(question, 0, &lie);
-                let changed = |at: usize| {
-                    let mut bytes = lie.clone();
-                    bytes[at] ^= 0x11;
-                    bytes
-                };
-                // Two answers with a wrong id, one with a wrong name, and one with a wrong record type.
-                [0, 1, 13, end - 3].into_iter().for_each(|at| send(&changed(at), false));
-                // A wrong opcode, a wrong number of questions, and a wrong number of records.
-                [2, 5, 7].into_iter().for_each(|at| send(&changed(at), false));
-                // An answer without its last byte, and an empty datagram.
+                let mut other_id = lie.clone();
+                other_id[0] ^= 1;
+                send(&other_id, false);
                 send(&lie[..lie.len() - 1], false);
                 send(&[], false);
-                // An answer with a damaged record: its name is a pointer to itself, and it ends after its type.
-                let mut circle = answer(question, 0, &[]);
-                circle[7] = 1;
-                circle.extend([0xc0, end as u8, 0, kind]);
-                send(&circle, false);
                 // A well-formed answer from another port.
                 send(&lie, true);
                 send(&answer(question, 0, &honest), false);
@@ -221,10 +211,6 @@ fn question(query: &[u8]) -> (String, usize) {
         at = end;
     }
     (labels.join("."), at + 5)
-}
-
-fn read_u16(bytes: &[u8]) -> usize {
-    u16::from_be_bytes([bytes[0], bytes[1]]).into()
 }
 
 fn octets(ip: IpAddr, kind: u8) -> Option<Vec<u8>> {

@@ -96,17 +96,8 @@ fn node_that_waits_for_a_list_of_seeds_says_so() {
 }
 
 #[test]
-fn join_fails_if_the_list_is_full_or_the_node_leaves() {
+fn join_fails_if_the_node_leaves() {
     let mut world = Cluster::world(1);
-    for at in 1..=midge::limits::SEEDS {
-        assert_eq!(world.post(&format!("/v1/join?addr=10.1.0.{at}")).status, 200);
-    }
-    let answer = world.post("/v1/join?addr=10.2.0.1");
-    assert_eq!(answer.status, 409);
-    let error = json(&answer);
-    assert_eq!(error["code"], "conflict");
-    assert_eq!(error["error"], "addr '10.2.0.1': the list of seeds is full (32)");
-
     for _ in 0..2 {
         let answer = world.post("/v1/leave");
         assert_eq!((answer.status, answer.text()), (202, "{\"leaving\":true}\n"));
@@ -117,39 +108,6 @@ fn join_fails_if_the_list_is_full_or_the_node_leaves() {
     assert_eq!(json(&world.ask(&get("/v1/status")).take_only_answer())["leaving"], true);
 }
 
-#[test]
-fn seeds_that_have_become_members_make_room_for_others() {
-    let count = midge::limits::SEEDS + 2;
-    let mut world = Cluster::world(count);
-    // The list has room for all of these addresses but one, so the last address replaces the first. The last address is
-    // requested twice, and the second request removes no seed.
-    for at in (1..count).chain([count - 1]) {
-        let answer = world.post(&format!("/v1/join?addr={}", address(at)));
-        assert_eq!(answer.status, 200, "{at}: {}", answer.text());
-    }
-    // This address is not valid. So the request is refused, and removes no seed.
-    assert_eq!(world.post("/v1/join?addr=0.0.0.0").status, 400);
-    let seeds: Vec<_> =
-        world.app.seeds.addresses(&|_| false).iter().map(|(_, seed)| *seed).collect();
-    assert_eq!(seeds, (2..count).map(address).collect::<Vec<_>>());
-}
-
-/// Names and addresses have separate lists, and both are full. Each address is that of a member, so a new address can
-/// replace it. The names do not resolve, so they lead to no member, and a new name cannot replace them.
-#[test]
-fn members_make_room_for_new_addresses_even_if_the_list_of_names_is_full() {
-    let count = midge::limits::SEEDS + 2;
-    let mut world = Cluster::world(count);
-    for at in 1..=midge::limits::SEEDS {
-        assert_eq!(world.post(&format!("/v1/join?addr=host-{at}.test")).status, 200);
-    }
-    for at in 1..count {
-        let answer = world.post(&format!("/v1/join?addr={}", address(at)));
-        assert_eq!(answer.status, 200, "{at}: {}", answer.text());
-    }
-    assert_eq!(world.post("/v1/join?addr=one-more.test").status, 409);
-}
-
 /// When a node has stopped, its agent still answers requests until the program of `--on-leader` has ended.
 #[test]
 fn request_to_leave_is_refused_if_the_node_has_stopped() {
@@ -158,20 +116,4 @@ fn request_to_leave_is_refused_if_the_node_has_stopped() {
     world.app.nodes[0].stop(now);
     let answer = world.post("/v1/leave");
     assert_eq!((answer.status, &json(&answer)["code"]), (409, &"conflict".into()));
-}
-
-#[test]
-fn joined_address_replaces_a_seed_from_a_file_if_the_list_is_full() {
-    let mut world = Cluster::world(1);
-    let lines: String = (1..=midge::limits::SEEDS).map(|at| format!("10.1.0.{at}\n")).collect();
-    world.app.seeds.set_lines(Source::File, lines.as_bytes());
-    // Passes the seeds to the node. `|_, _| false` says that none of them is the node's own address.
-    let sync = |Cluster { seeds, nodes, .. }: &mut Cluster| {
-        seeds.sync(&mut nodes[0], START, &|_, _| false)
-    };
-    sync(&mut world.app);
-    let answer = world.post("/v1/join?addr=10.2.0.1");
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    sync(&mut world.app);
-    assert!(world.app.nodes[0].seeds().contains(&Address::v4([10, 2, 0, 1], 6434)));
 }

@@ -27,7 +27,7 @@ const KEY_WORDS: KeyWords =
 
 pub(super) fn run(options: &Options) -> Result<(), Failure> {
     let memory = Memory::take_static().ok_or(Failure::Failed)?;
-    let settings = read_settings(options, &mut memory.tables.seeds)?;
+    let settings = read_settings(options, &mut memory.tables.discovery.seeds)?;
     logger::init(settings.log);
     match process::run(&settings, memory) {
         Ok(false) => Ok(()),

@@ -7,7 +7,7 @@ use crate::api::memory::Memory;
 use crate::api::server::{ApiServer, DESCRIPTORS};
 use crate::api::socket::NoApi;
 use crate::programs::{self, children::Children};
-use crate::runtime::{Door, Driver, NAMES, PROGRAM, Services, Settings, StartError};
+use crate::runtime::{Door, Driver, PROGRAM, Services, Settings, StartError};
 use crate::services::locks::Locks;
 use crate::services::messages::Messages;
 use crate::sys::poll::Event;
@@ -59,7 +59,6 @@ impl Door for Process<'_> {
 
     fn handle_event(&mut self, event: &Event) {
         match event.token() {
-            NAMES => self.services.joining.lookup.handle_event(),
             PROGRAM => self.children.handle_output(os::now()),
             _ => self.api.handle_event(event),
         }
@@ -69,8 +68,12 @@ impl Door for Process<'_> {
         let Self { services, api, children, .. } = self;
         match request {
             Request::Child => {
-                let lists = (&mut *services.joining.seeds, &mut *services.joining.spares);
-                children.handle_ends(os::now(), lists, driver.node, &mut services.claim);
+                children.handle_ends(
+                    os::now(),
+                    services.discovery.seeds,
+                    driver.node,
+                    &mut services.claim,
+                );
             }
             Request::Reload => services.reload(),
             _ => api.with_api(driver, services, &mut |api, _, _| dump(api)),
@@ -85,8 +88,11 @@ impl Door for Process<'_> {
         }
         api.counters.hooks = children.hook_stats();
         api.run(driver, services);
-        let (now, seeks_founders) = (os::now(), services.founding.seeks_founders(driver.node));
-        children.advance(now, driver.node, seeks_founders, &*services.events, &driver.poll);
+        let now = os::now();
+        if services.discovery.wants_command(now) {
+            children.ask_for_seeds();
+        }
+        children.advance(now, driver.node, &*services.events, &driver.poll);
         if driver.stopped_at.is_none() {
             children.call_claim_store(now, &driver.poll, driver.node, &mut services.claim);
         }

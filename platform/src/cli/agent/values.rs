@@ -2,7 +2,7 @@
 
 use core::ops::RangeInclusive;
 
-use heapless::{String, Vec};
+use heapless::String;
 use midge::config::{tag, validate_name, validate_tags};
 use midge::council::Constants;
 use midge::limits::{NAME_BYTES, TAGS_BYTES};
@@ -16,7 +16,7 @@ use crate::discovery::address::{
     AddressError, DEFAULT_PORT, OTHER_FAMILY, Target, can_send_to, is_wildcard, parse_address,
     parse_target,
 };
-use crate::discovery::dns::config::{SERVERS, parse_server};
+use crate::discovery::dns::{Servers, parse_server};
 use crate::programs::child::CommandLine;
 use crate::runtime::{
     Bootstrap, CouncilSettings, Job, Network, NetworkSettings, Networks, Settings,
@@ -76,12 +76,12 @@ pub(super) fn add_network(networks: &mut Networks, text: &str) -> Result<(), Wro
     networks.push(network).map_err(|_| Wrong::Is("one too many: 16 is the most"))
 }
 
-pub(super) fn add_nameserver(servers: &mut Vec<Address, SERVERS>, text: &str) -> Result<(), Wrong> {
+pub(super) fn add_nameserver(servers: &mut Servers, text: &str) -> Result<(), Wrong> {
     let server = parse_server(text).map_err(|error| match error {
         AddressError::Scope => Wrong::Is("on no interface of this machine"),
         error => Wrong::Address(error),
     })?;
-    server.is_usable().ok_or(NO_HOST)?;
+    Address::from(server).is_usable().ok_or(NO_HOST)?;
     servers.push(server).map_err(|_| Wrong::Is("one too many: 3 is the most"))
 }
 
