@@ -115,7 +115,10 @@ pub(crate) fn play(role: &str, name: &str, more: &[String]) -> bool {
         "careless" => read_until_stop(path, &mut careless(path)),
         "strict" => strict(path),
         "fault" => fault(path),
-        "signal" => signal(path),
+        "signal" => {
+            install_handler(libc::SIG_DFL, 0);
+            signal(path);
+        }
         "handler-before-fault" => {
             install_handler(info_handler as *const () as usize, libc::SA_SIGINFO);
             survive_cut(path);

@@ -59,7 +59,7 @@ fn lead_says_for_how_long_the_command_may_have_run_after_the_lease() {
 fn lock_that_is_lost_during_the_start_delay_is_taken_again() {
     let council = council_of_one();
     let agent = &council.agents[0];
-    let script = r#"exec "$MIDGE" lock job --api "$API" --start-delay 3 -- echo started 2>&1"#;
+    let script = r#"exec "$MIDGE" lock job --api "$API" --start-delay 5 -- echo started 2>&1"#;
     let mut lock = Running::start(shell(agent, script).stdout(Stdio::piped()));
     eventually("the lock is held", || {
         let locks = agent.client(&["locks"]);
