@@ -15,7 +15,7 @@ use libfuzzer_sys::fuzz_target;
 use midge::{Duration, Instant};
 use midge_agent::http::{
     App, Basis, Buffers, ContentType, Cursor, Listener, Next, Reply, Request, Server, StatusCode,
-    Verb,
+    Verb, percent_decode,
 };
 use midge_agent::sys::poll::{Events, Poll, Token};
 use midge_agent::sys::socket::Socket;
@@ -48,8 +48,7 @@ impl AsFd for SocketQueue {
 /// again.
 struct Echo<'w>(&'w mut u32);
 
-/// A cursor with the lengths of the path and the body. `resume` must get the same request as `respond`, so it compares
-/// these lengths.
+/// A cursor with the lengths of the path and the body. Each page must get the same request.
 fn cursor(request: &Request<'_>) -> Cursor {
     Cursor { at: (request.path.len() << 16 | request.body.len()) as u64, ..Cursor::default() }
 }
@@ -59,9 +58,20 @@ impl App for Echo<'_> {
         (request.verb == Verb::Post).then_some(64)
     }
 
-    fn respond(&mut self, request: &Request<'_>, reply: &mut Reply<'_>) -> Next {
+    fn respond(
+        &mut self,
+        request: &Request<'_>,
+        from: Option<Cursor>,
+        reply: &mut Reply<'_>,
+    ) -> Next {
+        if let Some(from) = from {
+            assert_eq!(cursor(request), from, "the request is the same");
+            reply.page().push(request.body);
+            reply.page().push(b"!");
+            return Next::Done;
+        }
         let mut space = [0; 32];
-        let argument = request.argument("a", &mut space);
+        let argument = percent_decode(request.query, b' ', &mut &mut space[..]);
         if argument.is_err() {
             reply.error(StatusCode::BadRequest, ContentType::Json, &"argument");
             return Next::Done;
@@ -73,13 +83,6 @@ impl App for Echo<'_> {
         page.push(request.body);
         page.push(&[b'0' + (fields % 10) as u8]);
         if request.path.len().is_multiple_of(2) { Next::More(cursor(request)) } else { Next::Done }
-    }
-
-    fn resume(&mut self, request: &Request<'_>, at: Cursor, reply: &mut Reply<'_>) -> Next {
-        assert_eq!(cursor(request), at, "the request is the same");
-        reply.page().push(request.body);
-        reply.page().push(b"!");
-        Next::Done
     }
 
     fn holds(&mut self, _: Basis) -> bool {

@@ -92,7 +92,7 @@
 #[doc = include_str!("../../docs/embed.md")]
 mod embed {}
 
-pub mod api;
+mod api;
 mod cli;
 pub mod clock;
 pub mod discovery;

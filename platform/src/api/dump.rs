@@ -5,7 +5,8 @@ use core::fmt;
 use log::Level;
 use midge::{Member, Reject, Status};
 
-use super::{Api, Figure};
+use super::Api;
+use super::stats::{Figure, figures};
 use crate::sys::logger::log_always;
 use crate::sys::text::Quoted;
 
@@ -24,7 +25,7 @@ pub(crate) fn dump<const N: usize>(api: &Api<'_, N>) {
          digest={digest:08x} leaving={leaving}",
         own.address, own.incarnation,
     ));
-    for figures in api.figures().chunks(FIGURES_PER_LINE) {
+    for figures in figures(api).chunks(FIGURES_PER_LINE) {
         dump_line(format_args!("{}", Pairs(figures)));
     }
     let rejects = api.node.stats().rejects;

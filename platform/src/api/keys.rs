@@ -1,385 +1,234 @@
 //! `/v1/keys`: lists the keys of the members, and changes the keys of the cluster.
 
-use core::fmt;
+use core::fmt::{self, Display};
 
 use midge::message::Failure;
 use midge::seal::{Fingerprint, Sealing};
-use midge::{Address, Instant, Member, State};
+use midge::{Address, Instant, State};
 
-use super::Api;
-use super::arguments::{NODE_BYTES, Refusal, content_type, refuse_with};
-use super::messages::{TOO_MANY, number_in, write_end};
-use super::table::{Row, printable, write_titles};
-use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer};
-use crate::http::{Values, fill, json, none};
-use crate::services::keys::orders::{
-    Change, EXCLUDED, End, Excluded, Objection, Objections, Report, Wish,
-};
-use crate::services::messages::{Outcome, Progress};
-use crate::sys::text::{self, parse_id, parts};
+use super::call::{Call, Outcome};
+use super::messages::follow_answers;
+use super::{Api, members, types};
+use crate::http::StatusCode;
+use crate::services::keys::orders::{End, Excluded, Objection, Objections, Report, Wish};
+use crate::sys::json::{TakeText, Text, Texts};
+use crate::sys::text::parse_id;
 
-/// A value of [`Cursor::kind`]: the answer continues when live members have answered.
-const WAITS: u8 = 0;
-/// A value of [`Cursor::kind`]: the answer continues with the failed members, which it lists as away.
+/// In `Cursor::kind`: the answer goes on with the failed members, from the slot `at`.
 const AWAY: u8 = 1;
 
-/// Where the columns of the table begin.
-const ADDRESS: usize = 20;
-const SEALING: usize = 42;
-const IN_USE: usize = 51;
-const OTHERS: usize = 69;
-
-const TITLES: [(usize, &str); 5] = [
-    (0, "NAME"),
-    (ADDRESS, "ADDRESS"),
-    (SEALING, "SEALING"),
-    (IN_USE, "SEALS WITH"),
-    (OTHERS, "OTHER KEYS"),
-];
-
-const WRONG: Refusal = (
-    StatusCode::BadRequest,
-    "give one of use=KEY and remove=KEY; KEY has 16 hexadecimal digits, as midge key list shows them",
-);
-
-/// The upper 32 bits of [`Cursor::at`] are the `number` of the request to the members, or of the change of keys. With
-/// [`AWAY`], the lower 32 bits are the slot of the next member, and [`Cursor::mask`] is 0 until the first failed member
-/// is written.
-const fn cursor_of(kind: u8, number: u32) -> Cursor {
-    Cursor { kind, mask: 0, at: (number as u64) << 32 }
-}
-
-/// What the list says about a member.
-#[derive(Clone, Copy)]
-enum Answer<'a> {
-    Keys(&'a Report),
-    /// The member has not reported its keys, but has sealed a datagram.
-    Sealed(Failure),
-    /// The member has neither reported its keys nor sealed a datagram.
-    Silent(Failure),
-    Away,
-}
-
-fn list_content(content: ContentType) -> ContentType {
-    if content == ContentType::Text { content } else { ContentType::JsonLines }
-}
-
-impl<const N: usize> Api<'_, N> {
-    /// Asks all live members for their keys.
-    pub(super) fn list_keys(
-        &mut self,
-        request: &Request<'_>,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        if let Err(refusal) = self.check_keys(reply) {
-            return refuse_with(reply, content, refusal);
+/// Calls `write` for the failed members until the page is full. Returns whether all are written.
+fn write_away<const N: usize>(
+    api: &Api<'_, N>,
+    call: &mut Call<'_, '_>,
+    write: fn(&Api<'_, N>, &mut Call<'_, '_>, Address),
+) -> bool {
+    for (slot, member) in api.node.members(call.cursor.at as usize) {
+        if call.is_full() {
+            call.cursor.at = slot as u64;
+            return false;
         }
-        if request.head_only {
-            // The answer has no body, so the agent need not ask the members. With `Wait`, the server sends the
-            // same head as for `GET`.
-            reply.begin(StatusCode::Ok, list_content(content));
-            return Next::Wait(Cursor::default(), self.now);
+        if member.state == State::Failed {
+            write(api, call, member.address);
         }
-        let number = match self.keys.list(self.node, self.now, self.messages) {
-            Ok(number) => number,
-            Err(why) => return self.refuse(reply, content, &why),
+    }
+    true
+}
+
+/// Asks all live members. The failed ones come first: otherwise the list would miss one that comes back meanwhile.
+pub(super) fn list<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    if call.is_new {
+        api.keys.check(api.node).map_err(|why| api.refuse(call, &why))?;
+        call.need_place()?;
+        // The server sends only the head for `HEAD`, and never asks for the rest.
+        if call.request.head_only {
+            call.begin_lines();
+            return call.wait(api.now);
+        }
+        let asked = api.keys.list(api.node, api.now, api.messages);
+        call.cursor.number = asked.map_err(|why| api.refuse(call, &why))?;
+        call.cursor.kind = AWAY;
+        call.begin_lines();
+        if call.is_text {
+            let titles =
+                "NAME                ADDRESS               SEALING  SEALS WITH        OTHER KEYS";
+            call.text_line(&titles);
+        }
+    }
+    if call.cursor.kind == AWAY {
+        if !write_away(api, call, |api, call, it| write_keys(api, call, it, Err(Failure::Lost))) {
+            return call.wait(api.now);
+        }
+        call.cursor.kind = 0;
+    }
+    follow_answers(api, call, &|api, call, address, result| {
+        write_keys(api, call, address, result);
+        true
+    })
+}
+
+fn write_keys<const N: usize>(
+    api: &Api<'_, N>,
+    call: &mut Call<'_, '_>,
+    address: Address,
+    answer: Result<&[u8], Failure>,
+) {
+    let report = answer.and_then(|body| Report::decode(body).ok_or(Failure::ProgramFailed));
+    let has_failed = api.node.member(address).is_some_and(|it| it.state == State::Failed);
+    let (sealing, error) = match report {
+        Ok(Report { sealing: Sealing::Require, .. }) => ("require", ""),
+        Ok(_) => ("accept", ""),
+        Err(_) if has_failed => ("away", "has failed"),
+        Err(why @ (Failure::NoHandler | Failure::TooOld)) if !api.node.has_sealed(address) => {
+            ("plain", explain_silence(why))
+        }
+        Err(why) => ("unknown", explain_silence(why)),
+    };
+    let (name, report) = (api.name_of(address), report.as_ref().ok());
+    let keys = report.map_or(&[][..], |report| &report.keys);
+    let row = types::MemberKeys {
+        name: Text::Of(&name),
+        addr: Text::Of(&address),
+        sealing: Text::Of(&sealing),
+        keys: Texts(&|take: &mut TakeText<'_>| keys.iter().for_each(|key| take(key))),
+        version: report.map(|report| report.choice.version.number()),
+        error: Text::unless_empty(&error),
+    };
+    let text = fmt::from_fn(|f| {
+        write!(f, "{:19} {:21} {:8} {error}", Text::unless_empty(&name), row.addr, row.sealing)?;
+        keys.iter().try_for_each(|key| write!(f, "{key}  "))
+    });
+    call.line(&row, &text);
+}
+
+/// Makes all members seal with a key, or stop accepting one.
+pub(super) fn change<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    if call.is_new {
+        api.keys.check(api.node).map_err(|why| api.refuse(call, &why))?;
+        call.need_place()?;
+        let (wish, excluded) = (read_wish(call)?, read_excluded(api, call)?);
+        let begun = api.keys.begin(api.now, wish, excluded);
+        call.cursor.number = begun.map_err(|why| api.refuse(call, &why))?;
+        return call.wait(Instant::FAR_FUTURE);
+    }
+    if call.cursor.kind != AWAY {
+        let Some(change) = api.keys.change(call.cursor.number) else {
+            let why = "the result is lost; see midge key list";
+            return Err(call.refuse(StatusCode::NoAnswer, &why));
         };
-        let page = reply.begin(StatusCode::Ok, list_content(content));
-        if content == ContentType::Text {
-            write_titles(Row::begin(page), &TITLES);
-        }
-        // The failed members come first. If they came last, the list would miss a member that comes back while the
-        // others answer.
-        match self.resume_list_keys(request, cursor_of(AWAY, number), reply) {
-            // Later pages may have to wait for members. `Wait` takes the place for that while it is free.
-            Next::More(rest) => Next::Wait(rest, self.now),
-            next => next,
-        }
-    }
-
-    /// Whether this agent can ask members about keys.
-    fn check_keys(&self, reply: &Reply<'_>) -> Result<(), Refusal> {
-        self.keys.check(self.node)?;
-        if reply.may_wait() { Ok(()) } else { Err(TOO_MANY) }
-    }
-
-    /// Writes a line for each member that is away, then one for each answer, until the page is full.
-    pub(super) fn resume_list_keys(
-        &mut self,
-        request: &Request<'_>,
-        mut cursor: Cursor,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let (in_json, page) = (content_type(request) != ContentType::Text, reply.page());
-        let number = number_in(cursor);
-        if cursor.kind == AWAY {
-            let next = self.write_away(page, cursor, &mut |page, member, _| {
-                write_row(page, in_json, (member.name, member.address), Answer::Away);
-            });
-            if next != Next::Done {
-                return next;
+        let Some((end, _)) = change.end() else { return call.wait(Instant::FAR_FUTURE) };
+        let objections = &change.objections;
+        let written = match end.result() {
+            Ok(stored) => {
+                let (key, members) = (change.wish.key(), &objections.first);
+                let head = types::KeyChange {
+                    key: Text::Of(&key),
+                    version: change.version.number(),
+                    stored: stored.into(),
+                    unconfirmed: Texts(&|take: &mut TakeText<'_>| {
+                        members.iter().for_each(|(address, _)| take(address));
+                    }),
+                    away: Texts::default(),
+                };
+                let what = if let Wish::Use(_) = change.wish { "seals" } else { "is removed" };
+                let members = if stored == 1 { "member" } else { "members" };
+                let rest = objectors(api, objections, "\nnot confirmed: ", "\nnot confirmed: ");
+                call.begin_list(&head, &format_args!("{key} {what} on {stored} {members}{rest}"));
+                Ok(())
             }
-            cursor = cursor_of(WAITS, number);
-        }
-        loop {
-            let Outcome { from, result } = match self.messages.progress(number) {
-                Progress::Next(outcome) => outcome,
-                Progress::Waits => return Next::Wait(cursor, Instant::FAR_FUTURE),
-                end => {
-                    if !write_end(page, in_json, end) {
-                        return Next::More(cursor);
-                    }
-                    self.messages.end_call(self.now, number);
-                    return Next::Done;
-                }
-            };
-            let report =
-                result.and_then(|(answer, _)| Report::decode(answer).ok_or(Failure::ProgramFailed));
-            let member = self.node.member(from);
-            let has_failed = member.as_ref().is_some_and(|member| member.state == State::Failed);
-            let answer = match &report {
-                Ok(report) => Answer::Keys(report),
-                Err(_) if has_failed => Answer::Away,
-                Err(why) if self.node.has_sealed(from) => Answer::Sealed(*why),
-                Err(why) => Answer::Silent(*why),
-            };
-            let mark = page.mark();
-            write_row(page, in_json, (member.map_or("", |member| member.name), from), answer);
-            if !page.keep(mark) {
-                return Next::More(cursor);
+            Err(why) if end == End::Refused => {
+                // The names come last, because `midge` cuts long lines.
+                let names = objectors(api, objections, ". Members that object: ", "; ");
+                let why = format_args!("{}. {}{names}", why.text(), advice(objections));
+                Err(call.refuse(StatusCode::Conflict, &why))
             }
-            self.messages.finish_outcome(number);
-        }
+            Err(why) => Err(api.refuse(call, &why)),
+        };
+        api.keys.forget(call.cursor.number);
+        written?;
+        call.cursor.kind = AWAY;
     }
-
-    /// Calls `write` for each failed member from the cursor on. The last argument of `write` is `true` for the first
-    /// member of the whole list.
-    fn write_away(
-        &self,
-        page: &mut TextBuffer<'_>,
-        mut cursor: Cursor,
-        write: &mut dyn FnMut(&mut TextBuffer<'_>, &Member<'_>, bool),
-    ) -> Next {
-        let number = number_in(cursor);
-        for (slot, member) in self.node.members(cursor.at as u32 as usize) {
-            if member.state == State::Failed {
-                let mark = page.mark();
-                write(page, &member, cursor.mask == 0);
-                if !page.keep(mark) {
-                    return Next::More(cursor);
-                }
-                cursor.mask = 1;
-            }
-            cursor.at = u64::from(number) << 32 | (slot as u64 + 1);
-        }
-        Next::Done
-    }
-
-    /// Ends the request to the members, because the client has gone.
-    pub(super) fn abandon_list_keys(&mut self, cursor: Cursor) {
-        self.messages.end_call(self.now, number_in(cursor));
-    }
-
-    /// Makes all members seal with a key, or stop accepting one.
-    pub(super) fn change_keys(
-        &mut self,
-        request: &Request<'_>,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let begun = self.check_keys(reply).and_then(|()| {
-            let wish = read_wish(request).ok_or(WRONG)?;
-            let excluded = self.read_excluded(request)?;
-            Ok(self.keys.begin(self.now, wish, excluded)?)
-        });
-        match begun {
-            Ok(number) => Next::Wait(cursor_of(WAITS, number), Instant::FAR_FUTURE),
-            Err(refusal) => refuse_with(reply, content, refusal),
-        }
-    }
-
-    /// Reads the argument `without`: the members that the change of keys leaves out.
-    fn read_excluded(&self, request: &Request<'_>) -> Result<Excluded, Refusal> {
-        let mut space = [0; EXCLUDED * NODE_BYTES];
-        let malformed = (
-            StatusCode::BadRequest,
-            "without=MEMBER,... takes up to 16 addresses or names, and locks=no for all members with this tag",
+    let is_complete = write_away(api, call, |api, call, address| {
+        let member = title(api, address);
+        let text = format_args!(
+            "away: {member} applies the change when it is back; its key file needs the key in use"
         );
-        let given = request.argument("without", &mut space).map_err(|_| malformed)?;
-        let mut excluded = Excluded::default();
-        for member in given.into_iter().flat_map(|given| parts(given, b',')) {
-            if member.is_empty() {
-                return Err(malformed);
-            }
-            if member == "locks=no" {
+        call.item(&Text::Of(&address), &text);
+    });
+    if is_complete { call.end_list(format_args!("")) } else { call.more() }
+}
+
+fn read_wish(call: &mut Call<'_, '_>) -> Outcome<Wish> {
+    let (used, removed) = (call.get("use"), call.get("remove"));
+    let Some(key) = used.xor(removed).and_then(parse_id).map(Fingerprint) else {
+        let why = "give one of use=KEY and remove=KEY; KEY has 16 hexadecimal digits, as midge key list shows them";
+        return Err(call.refuse(StatusCode::BadRequest, &why));
+    };
+    Ok(if used.is_some() { Wish::Use(key) } else { Wish::Remove(key) })
+}
+
+fn read_excluded<const N: usize>(api: &Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome<Excluded> {
+    const WRONG: (StatusCode, &str) = (
+        StatusCode::BadRequest,
+        "give up to 16 addresses or names, and locks=no for all members with this tag",
+    );
+    let mut excluded = Excluded::default();
+    let Some(list) = call.get("without") else { return Ok(excluded) };
+    for member in list.split(',') {
+        match member {
+            "" => Err(WRONG),
+            "locks=no" => {
                 excluded.without_locks = true;
                 continue;
             }
-            // If several members have this name, `find_member` refuses it.
-            excluded.members.push(self.find_member(member, &|_| false)?).map_err(|_| malformed)?;
+            _ => members::find(api, member, &|_| false),
         }
-        Ok(excluded)
+        .and_then(|address| excluded.members.push(address).map_err(|_| WRONG))
+        .map_err(|(status, why)| call.refuse_text(status, "without", member, &why))?;
     }
+    Ok(excluded)
+}
 
-    pub(super) fn resume_change_keys(
-        &mut self,
-        request: &Request<'_>,
-        cursor: Cursor,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let content = content_type(request);
-        let in_json = content != ContentType::Text;
-        if cursor.kind == AWAY {
-            return self.end_change(in_json, cursor, reply.page());
-        }
-        let number = number_in(cursor);
-        let Some(change) = self.keys.change(number) else {
-            let why = "the result is lost; see midge key list";
-            return refuse_with(reply, content, (StatusCode::NoAnswer, why));
-        };
-        let Some((end, _)) = change.end() else { return Next::Wait(cursor, Instant::FAR_FUTURE) };
-        let stored = match end.result() {
-            Ok(stored) => stored,
-            Err(refusal) => {
-                let (status, why): Refusal = refusal.into();
-                if end == End::Refused {
-                    let advice = Advice { api: self, objections: &change.objections };
-                    reply.error(status, content, &format_args!("{why}. {advice}"));
-                } else {
-                    reply.error(status, content, &why);
+/// The name and the address of a member.
+fn title<const N: usize>(api: &Api<'_, N>, address: Address) -> impl Display {
+    let name = api.name_of(address);
+    fmt::from_fn(move |f| {
+        write!(f, "{}{}{address}", Text::Of(&name), if name.is_empty() { "" } else { " " })
+    })
+}
+
+/// The members that object to a change, each with its reason.
+fn objectors<const N: usize>(
+    api: &Api<'_, N>,
+    objections: &Objections,
+    first: &'static str,
+    between: &'static str,
+) -> impl Display {
+    fmt::from_fn(move |f| {
+        let mut before = first;
+        for (member, objection) in &objections.first {
+            let why = match objection {
+                Objection::Lacks => "lacks the key",
+                Objection::Seals => "seals with this key",
+                Objection::NoCommonKey => "would have no key in common with some members",
+                Objection::CannotStore => "cannot write to its state directory",
+                Objection::Refuses => {
+                    "refuses this change, because its last change has a much lower or higher number"
                 }
-                self.keys.forget(number);
-                return Next::Done;
-            }
-        };
-        let page = reply.begin(StatusCode::Ok, content);
-        self.write_done(page, in_json, change, stored);
-        self.keys.forget(number);
-        self.end_change(in_json, cursor_of(AWAY, 0), page)
-    }
-
-    /// Writes how many members have stored the change, and which members have not confirmed it.
-    fn write_done(&self, page: &mut TextBuffer<'_>, in_json: bool, change: &Change, stored: u32) {
-        let key = change.wish.key();
-        let unconfirmed = change.objections.first.iter();
-        if !in_json {
-            let what = match change.wish {
-                Wish::Use(_) => "seals",
-                Wish::Remove(_) => "is removed",
+                Objection::Silent(failure) => explain_silence(*failure),
             };
-            let members = if stored == 1 { "member" } else { "members" };
-            page.display(&format_args!("{key} {what} on {stored} {members}\n"));
-            for (member, why) in unconfirmed {
-                let member = self.title(*member);
-                page.display(&format_args!("not confirmed: {member} {}\n", Why(*why)));
-            }
-            let more = change.objections.count as usize - change.objections.first.len();
-            if more > 0 {
-                page.display(&format_args!("not confirmed: {more} more\n"));
-            }
-            return;
+            write!(f, "{before}{} {why}", title(api, *member))?;
+            before = between;
         }
-        let numbers = &[change.version.number(), stored.into()];
-        let write = |page: &mut TextBuffer<'_>, _, _| json::display(page, &key);
-        let values = Values { numbers, write: &write, ..Values::NONE };
-        fill(page, true, "{\"key\":!a,\"version\":#a,\"stored\":#b,\"unconfirmed\":[", &values);
-        for (at, (member, _)) in unconfirmed.enumerate() {
-            page.push(if at > 0 { b"," } else { b"" });
-            json::display(page, member);
+        match objections.count as usize - objections.first.len() {
+            0 => Ok(()),
+            more => write!(f, "{between}and {more} more"),
         }
-        page.push(b"],\"away\":[");
-    }
-
-    /// Writes the members that are away, and the end of the answer.
-    fn end_change(&self, in_json: bool, cursor: Cursor, page: &mut TextBuffer<'_>) -> Next {
-        // This cursor says that only the end of the answer is missing.
-        let end = Cursor { at: u64::MAX, ..cursor };
-        if cursor != end {
-            let next = self.write_away(page, cursor, &mut |page, member, is_first| {
-                if in_json {
-                    page.push(if is_first { b"" } else { b"," });
-                    json::display(page, &member.address);
-                } else {
-                    let member = Title(member.name, member.address);
-                    page.display(&format_args!(
-                        "away: {member} applies the change when it is back; its key file needs the key in use\n"
-                    ));
-                }
-            });
-            if next != Next::Done {
-                return next;
-            }
-        }
-        let mark = page.mark();
-        page.push(if in_json { b"]}\n" } else { b"" });
-        if page.keep(mark) { Next::Done } else { Next::More(end) }
-    }
-
-    fn title(&self, address: Address) -> Title<'_> {
-        Title(self.node.member(address).map_or("", |member| member.name), address)
-    }
+    })
 }
 
-fn read_wish(request: &Request<'_>) -> Option<Wish> {
-    let mut space = [[0; 32]; 2];
-    let [used, removed] = &mut space;
-    let used = request.argument("use", used).ok()?;
-    let removed = request.argument("remove", removed).ok()?;
-    let key = parse_id(used.xor(removed)?).map(Fingerprint)?;
-    Some(if used.is_some() { Wish::Use(key) } else { Wish::Remove(key) })
-}
-
-/// The name and the address of a member, as text.
-struct Title<'a>(&'a str, Address);
-
-impl fmt::Display for Title<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut result = Ok(());
-        text::printable(self.0, &mut |piece| result = result.and_then(|()| f.write_str(piece)));
-        result?;
-        write!(f, "{}{}", if self.0.is_empty() { "" } else { " " }, self.1)
-    }
-}
-
-/// Why a member objects to a change, in words that follow its name.
-struct Why(Objection);
-
-impl fmt::Display for Why {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self.0 {
-            Objection::Lacks => "lacks the key",
-            Objection::Seals => "seals with this key",
-            Objection::NoCommonKey => "would have no key in common with some members",
-            Objection::CannotStore => "cannot write to its state directory",
-            Objection::Refuses => {
-                "refuses this change, because its last change has a much lower or higher number"
-            }
-            Objection::Silent(failure) => explain_silence(failure),
-        })
-    }
-}
-
-const fn explain_silence(failure: Failure) -> &'static str {
-    match failure {
-        Failure::NoHandler => "has no key",
-        Failure::TooOld => "cannot be asked: it is a midge-mini, or has the tag locks=no",
-        Failure::Unreachable => "cannot be reached",
-        Failure::Busy => "is busy",
-        Failure::ProgramFailed => "does not answer: it runs another release",
-        Failure::Lost | Failure::NoLeader => "does not answer",
-    }
-}
-
-/// What to do about members that object to a change. Their names come last, because `midge` cuts long lines.
-pub(super) struct Advice<'a, 'n, const N: usize> {
-    pub(super) api: &'a Api<'n, N>,
-    pub(super) objections: &'a Objections,
-}
-
-impl<const N: usize> fmt::Display for Advice<'_, '_, N> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let objections = self.objections;
+fn advice(objections: &Objections) -> impl Display {
+    fmt::from_fn(|f| {
         let has = |wanted| objections.first.iter().any(|(_, why)| *why == wanted);
         if has(Objection::Lacks) {
             f.write_str("Add the key to each key file that lacks it, and wait 10 s. ")?;
@@ -395,65 +244,17 @@ impl<const N: usize> fmt::Display for Advice<'_, '_, N> {
                 "; --without locks=no leaves out every midge-mini: first check their key files",
             )?;
         }
-        let mut separator = ". Members that object: ";
-        for (member, why) in &objections.first {
-            write!(f, "{separator}{} {}", self.api.title(*member), Why(*why))?;
-            separator = "; ";
-        }
-        let more = objections.count as usize - objections.first.len();
-        if more > 0 {
-            write!(f, "; and {more} more")?;
-        }
         Ok(())
-    }
+    })
 }
 
-fn write_row(
-    page: &mut TextBuffer<'_>,
-    in_json: bool,
-    member: (&str, Address),
-    answer: Answer<'_>,
-) {
-    let sealing = match answer {
-        Answer::Keys(Report { sealing: Sealing::Require, .. }) => "require",
-        Answer::Keys(_) => "accept",
-        Answer::Silent(Failure::NoHandler | Failure::TooOld) => "plain",
-        Answer::Silent(_) | Answer::Sealed(_) => "unknown",
-        Answer::Away => "away",
-    };
-    let keys = if let Answer::Keys(report) = answer { &report.keys[..] } else { &[] };
-    if in_json {
-        let write = |page: &mut TextBuffer<'_>, _, _| json::display(page, &member.1);
-        let values = Values { texts: &[member.0, sealing], write: &write, ..Values::NONE };
-        fill(page, true, "{\"name\":$a,\"addr\":!a,\"sealing\":$b,\"keys\":[", &values);
-        for (at, key) in keys.iter().enumerate() {
-            page.push(if at > 0 { b"," } else { b"" });
-            json::display(page, key);
-        }
-        page.push(b"],\"version\":");
-        match answer {
-            Answer::Keys(report) => page.number(report.choice.version.number()),
-            _ => none(page, true),
-        }
-        page.push(b",\"error\":");
-        match answer {
-            Answer::Silent(failure) | Answer::Sealed(failure) => {
-                json::string(page, explain_silence(failure));
-            }
-            Answer::Away => json::string(page, "has failed"),
-            Answer::Keys(_) => none(page, true),
-        }
-        return page.push(b"}\n");
+const fn explain_silence(failure: Failure) -> &'static str {
+    match failure {
+        Failure::NoHandler => "has no key",
+        Failure::TooOld => "cannot be asked: it is a midge-mini, or has the tag locks=no",
+        Failure::Unreachable => "cannot be reached",
+        Failure::Busy => "is busy",
+        Failure::ProgramFailed => "does not answer: it runs another release",
+        Failure::Lost | Failure::NoLeader => "does not answer",
     }
-    let mut row = Row::begin(page);
-    printable(row.at(0), if member.0.is_empty() { "-" } else { member.0 });
-    row.at(ADDRESS).display(&member.1);
-    row.at(SEALING).push(sealing.as_bytes());
-    if let Answer::Silent(failure) | Answer::Sealed(failure) = answer {
-        row.at(IN_USE).push(explain_silence(failure).as_bytes());
-    }
-    for (at, key) in keys.iter().enumerate() {
-        row.at(if at > 0 { OTHERS } else { IN_USE }).display(key);
-    }
-    row.end();
 }

@@ -1,237 +1,215 @@
-//! `/v1/locks/NAME`: clients take, renew and release locks.
+//! `/v1/locks`: clients take, renew, release and list locks.
 
-use midge::limits::{LOCK_NAME_BYTES, LOCK_SLOTS};
-use midge::{Duration, Instant};
+use midge::limits::{LOCK_SHOWN, LOCK_SLOTS};
+use midge::lock::{LockOverview, Overview};
+use midge::wire::Token;
+use midge::{Duration, Instant, Validity};
+use serde::{Serialize, Serializer};
 
-use super::Api;
-use super::arguments::{content_type, read_seconds, read_switch, refuse_with};
-use super::messages::TOO_MANY;
-use crate::http::{
-    ContentType, Cursor, Next, Reply, Request, SLOTS, StatusCode, Topic, Values, fill_form,
-};
-use crate::services::locks::{
-    Holding, Progress, REQUEST_BYTES, Ticket, WAITERS, WRONG_NAME, WRONG_SLOTS, Wanted,
-};
-use crate::sys::text::{parse_number, parts};
-
-/// A lock that a client holds, as text and as JSON. [`Values`] explains the placeholders.
-const HELD: &str = "\
-name         $a
-slots        #a
-token        #b
-left         #c ms
-|{\"name\":$a,\"slots\":#a,\"token\":#b,\"left_ms\":#c}\n";
-
-const RELEASED: &str = "$b\n|{\"name\":$a,\"token\":#a,\"released\":?b}\n";
-
-/// The last line of the answer to a request with `hold=1`. It says why the connection no longer holds the lock.
-const END: &str = "$a\n|{\"error\":$a,\"code\":$b}\n";
+use super::call::{Call, Outcome};
+use super::{Api, UNIX, types};
+use crate::http::{Cursor, SLOTS, StatusCode, Topic, Verb};
+use crate::services::locks::{Holding, Progress, REQUEST_BYTES, Ticket, WAITERS, Wanted};
+use crate::services::refusal::{Refusal, check_leader};
+use crate::sys::json::{Text, Texts};
 
 const _: () = assert!(SLOTS <= WAITERS, "each slot of the server may wait for a lock");
 
-const WRONG_TOKEN: &str = "give the token of the lock: ?token=N";
+const DEFAULT_TTL: Duration = Duration::from_secs(10);
 
-/// A [`Cursor::kind`]: the client waits for the lock.
-const WAITS: u8 = 0;
-/// A [`Cursor::kind`]: the client holds the lock until its connection closes.
-const HOLDS: u8 = 1;
+/// In [`Cursor::kind`]: the answer has begun. A client with `hold=1` has its lock.
+const BEGUN: u8 = 1;
 
-/// The default of the argument `ttl`, and its limits.
-const TTL: Duration = Duration::from_secs(10);
-const SHORTEST_TTL: Duration = Duration::from_millis(100);
-const LONGEST_TTL: Duration = Duration::from_secs(3_600);
+/// This node has room for one page of the leader's list. While another client uses it, the node looks at this interval
+/// whether it is free.
+const LIST_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Space to decode the name of a lock and an argument.
-type Space = ([u8; LOCK_NAME_BYTES], [u8; REQUEST_BYTES]);
-const SPACE: Space = ([0; _], [0; _]);
-
-impl<const N: usize> Api<'_, N> {
-    pub(super) fn take_lock(
-        &mut self,
-        request: &Request<'_>,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let mut space = SPACE;
-        let wanted = match read_wanted(request, &mut space) {
-            Ok(wanted) => Wanted { waiter: Some(reply.slot().0), ..wanted },
-            Err(why) => return refuse_with(reply, content, (StatusCode::BadRequest, why)),
+/// In the cursor, `at` is the ticket.
+pub(super) fn take<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let name = call.required("name")?;
+    if call.is_new {
+        let ttl = call.seconds("ttl", 100..=3_600_000, "from 0.1 to 3600")?.unwrap_or(DEFAULT_TTL);
+        let wanted = Wanted {
+            name,
+            slots: call.number("slots", 1..=LOCK_SLOTS.into())?.unwrap_or(1) as u16,
+            request: call.get("request").unwrap_or_default(),
+            wait: call.time_to_wait()?.unwrap_or(Duration::ZERO),
+            ttl: (!call.switch("hold")?).then_some(ttl),
+            waiter: Some(call.reply.slot().0),
         };
-        // A short request needs its connection only until the leader has answered.
-        let is_short = wanted.wait == Duration::ZERO && wanted.ttl.is_some();
-        if !reply.may_wait() && !is_short {
-            return refuse_with(reply, content, TOO_MANY);
+        if wanted.request.len() > REQUEST_BYTES {
+            return Err(call.invalid("request", &"give a text of at most 64 bytes"));
         }
-        match self.locks.take(self.node, self.now, &wanted) {
-            Ok(ticket) => self.follow_lock(ticket, request, reply),
-            Err(why) => self.refuse(reply, content, &why),
+        // Any other request needs its connection only until the leader has answered.
+        if wanted.wait > Duration::ZERO || wanted.ttl.is_none() {
+            call.need_place()?;
         }
+        let taken = api.locks.take(api.node, api.now, &wanted);
+        call.cursor.at = taken.map_err(|why| api.refuse(call, &why))?.0;
     }
-
-    pub(super) fn resume_take_lock(
-        &mut self,
-        request: &Request<'_>,
-        cursor: Cursor,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        reply.wait_for(Topic::Own);
-        if cursor.kind == WAITS {
-            // A client without the token cannot release the lock. If the client goes away before it has the token,
-            // `abandon_answer` gets this cursor, and releases the lock.
-            reply.set_cursor_if_unsent(cursor);
-            return self.follow_lock(Ticket(cursor.at), request, reply);
-        }
-        let Err(why) = self.locks.held(&self.clocks(), Ticket(cursor.at)) else {
-            return Next::Wait(cursor, Instant::FAR_FUTURE);
-        };
-        let texts = &[why.text(), StatusCode::from(why.cause).code()];
-        let in_json = content_type(request) != ContentType::Text;
-        fill_form(reply.page(), in_json, END, &Values { texts, ..Values::NONE });
-        Next::Done
+    let (ticket, now) = (Ticket(call.cursor.at), api.clocks());
+    call.reply.wait_for(Topic::Own);
+    if call.cursor.kind == BEGUN {
+        let Err(why) = api.locks.held(&now, ticket) else { return call.wait(Instant::FAR_FUTURE) };
+        let text = why.text();
+        let error = types::Error::new(why.cause.into(), &text);
+        call.line(&error, &error);
+        return Ok(());
     }
-
-    /// Answers as soon as the request no longer waits.
-    fn follow_lock(
-        &mut self,
-        ticket: Ticket,
-        request: &Request<'_>,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let (content, cursor) =
-            (content_type(request), |kind| Cursor { kind, mask: 0, at: ticket.0 });
-        match self.locks.follow(self.node, &self.clocks(), ticket) {
-            Ok(Progress::Waits { until, tries_once }) => {
-                reply.wait_for(if tries_once { Topic::Changes } else { Topic::Own });
-                Next::Wait(cursor(WAITS), until)
+    match api.locks.follow(api.node, &now, ticket).map_err(|why| api.refuse(call, &why))? {
+        Progress::Waits { until, tries_once } => {
+            if tries_once {
+                call.reply.wait_for(Topic::Changes);
             }
-            Ok(Progress::Held(held)) => {
-                let mut space = [0; LOCK_NAME_BYTES];
-                write_lock(
-                    read_name(request, &mut space).unwrap_or_default(),
-                    &held,
-                    content,
-                    reply,
-                );
-                if held.has_ttl {
-                    return Next::Done;
-                }
-                reply.wait_for(Topic::Own);
-                Next::Wait(cursor(HOLDS), Instant::FAR_FUTURE)
+            call.wait(until)
+        }
+        Progress::Held(held) => {
+            // A client that goes away before it has the token could not release the lock.
+            call.reply.set_cursor_if_unsent(call.cursor);
+            write_held(call, name, &held)?;
+            call.cursor.kind = BEGUN;
+            if held.has_ttl { Ok(()) } else { call.wait(Instant::FAR_FUTURE) }
+        }
+    }
+}
+
+pub(super) fn abandon<const N: usize>(api: &mut Api<'_, N>, cursor: Cursor) {
+    api.locks.abandon(api.now, Ticket(cursor.at));
+}
+
+fn write_held(call: &mut Call<'_, '_>, name: &str, held: &Holding) -> Outcome {
+    let (slots, left_ms) = (held.slots.into(), held.left.as_millis());
+    let answer = types::HeldLock { name: Text::Of(&name), slots, token: held.token, left_ms };
+    call.answer(&answer, &answer)
+}
+
+fn name_and_token<'c>(call: &mut Call<'c, '_>) -> Outcome<(&'c str, u64)> {
+    call.required("token")?;
+    Ok((call.required("name")?, call.number("token", 0..=(1 << 53) - 1)?.unwrap_or(0)))
+}
+
+/// Answers whether a client of this agent still holds the lock. `POST` also renews it.
+pub(super) fn check<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let (name, token) = name_and_token(call)?;
+    let held = api.locks.check(&api.clocks(), name, token, call.request.verb == Verb::Post);
+    let held = held.map_err(|why| api.refuse(call, &why))?;
+    write_held(call, name, &held)
+}
+
+pub(super) fn release<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let (name, token) = name_and_token(call)?;
+    let released = api.locks.release(api.now, name, token);
+    let text = if released {
+        "released"
+    } else {
+        "this agent does not hold the lock: released or lost before, or held by another agent"
+    };
+    call.answer(&types::ReleasedLock { name: Text::Of(&name), token, released }, &text)
+}
+
+/// The leader has the list, and sends it in pages. In the cursor, `at` is where its next page begins, and `number` the
+/// token of the request for that page; 0 before the request.
+pub(super) fn list<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let leadership = api.leadership();
+    if call.is_new {
+        if call.request.listener != UNIX && !matches!(leadership.valid, Validity::Yes(_)) {
+            let why = "over TCP, only the leader lists locks; ask it, or use the Unix socket";
+            return Err(call.refuse(StatusCode::Forbidden, &why));
+        }
+        check_leader(api.node, &api.clocks()).map_err(|why| api.refuse(call, &why))?;
+    }
+    let token = Token(call.cursor.number.to_le_bytes());
+    let next = match api.locks.core.overview(api.now, token) {
+        Overview::Pending(until) => return call.wait(until),
+        Overview::Dropped => None,
+        Overview::Unanswered if call.cursor.kind == BEGUN => return end_list(call, false),
+        Overview::Unanswered => return Err(api.refuse(call, &Refusal::SILENT_LEADER)),
+        Overview::Page(locks, next) => {
+            if call.cursor.kind != BEGUN {
+                let leader = Text::maybe(leadership.leader.as_ref());
+                let titles =
+                    "NAME                    SLOTS  NODE                  SINCE          TOKEN";
+                call.begin_list(&types::Locks { leader, locks: Texts::default() }, &titles);
             }
-            Err(why) => self.refuse(reply, content, &why),
+            locks.for_each(|lock| write_lock(api, call, &lock));
+            Some(next)
+        }
+    };
+    let Some(next) = next else {
+        let token = api.locks.core.ask_overview(api.now, call.cursor.at as u16);
+        call.cursor.number = token.map_or(0, |token| u32::from_le_bytes(token.0));
+        // The arrival of the page wakes the answer.
+        let pause = if token.is_some() { Duration::from_secs(3) } else { LIST_INTERVAL };
+        return call.wait(api.now + pause);
+    };
+    api.locks.core.finish_overview(token);
+    call.cursor = Cursor { kind: BEGUN, number: 0, at: next.into(), ..call.cursor };
+    if next == 0 { end_list(call, true) } else { call.wait(api.now) }
+}
+
+fn end_list(call: &mut Call<'_, '_>, complete: bool) -> Outcome {
+    if !call.is_text {
+        let page = call.reply.page();
+        page.push(b"]");
+        page.json_fields(&types::LocksEnd { complete });
+        page.push(b"\n");
+    } else if !complete {
+        call.text_line(&"(incomplete: the leader does not answer any more)");
+    } else if !call.cursor.has_items {
+        call.text_line(&"(nobody holds a lock)");
+    }
+    Ok(())
+}
+
+fn write_lock<const N: usize>(api: &Api<'_, N>, call: &mut Call<'_, '_>, lock: &LockOverview<'_>) {
+    if !call.is_text {
+        let users = |hold| Users { api, lock, hold };
+        let entry = types::Lock {
+            name: Text::Of(&lock.name),
+            slots: lock.slots.into(),
+            held: lock.held.into(),
+            queued: lock.queued.into(),
+            holders: users(true),
+            waiting: users(false),
+        };
+        return call.item(&entry, &"");
+    }
+    call.cursor.has_items = true;
+    let blank = Text::Of(&"");
+    let (mut name, mut slots) = (Text::Of(&lock.name), Text::Of(&lock.slots));
+    for user in lock.users.iter() {
+        let node = api.name_of(user.address);
+        call.text_line(&format_args!(
+            "{name:23} {slots:6} {:21} {:14} {}",
+            if node.is_empty() { Text::Of(&user.address) } else { Text::Of(&node) },
+            Text::Of(&format_args!("{}.{} s", user.ms / 1_000, user.ms / 100 % 10)),
+            if user.token == 0 { Text::Of(&"waits") } else { Text::Of(&user.token) },
+        ));
+        (name, slots) = (blank, blank);
+    }
+    for (count, what) in [(lock.held, "hold it"), (lock.queued, "wait")] {
+        if let Some(more @ 1..) = usize::from(count).checked_sub(LOCK_SHOWN) {
+            call.text_line(&format_args!("{blank:31}{more} more {what}"));
         }
     }
-
-    /// Answers whether a client of this agent still holds the lock with the given token.
-    pub(super) fn show_lock(
-        &mut self,
-        request: &Request<'_>,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) {
-        self.answer_holder(request, false, content, reply);
-    }
-
-    /// Renews a lock: its `ttl` begins again.
-    pub(super) fn renew_lock(
-        &mut self,
-        request: &Request<'_>,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) {
-        self.answer_holder(request, true, content, reply);
-    }
-
-    fn answer_holder(
-        &mut self,
-        request: &Request<'_>,
-        renews: bool,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) {
-        let mut space = SPACE;
-        let (name, token) = match read_name_and_token(request, &mut space) {
-            Ok(given) => given,
-            Err(why) => return reply.error(StatusCode::BadRequest, content, &why),
-        };
-        match self.locks.check(&self.clocks(), name, token, renews) {
-            Ok(held) => write_lock(name, &held, content, reply),
-            Err(why) => _ = self.refuse(reply, content, &why),
-        }
-    }
-
-    /// Releases a lock. If a client repeats this request, that does no harm.
-    pub(super) fn release_lock(
-        &mut self,
-        request: &Request<'_>,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) {
-        let mut space = SPACE;
-        let (name, token) = match read_name_and_token(request, &mut space) {
-            Ok(given) => given,
-            Err(why) => return reply.error(StatusCode::BadRequest, content, &why),
-        };
-        let was_held = self.locks.release(self.now, name, token);
-        let words = if was_held {
-            "released"
-        } else {
-            "this agent does not hold the lock: released or lost before, or held by another agent"
-        };
-        let (numbers, texts) = (&[token, was_held.into()], &[name, words]);
-        reply.answer(StatusCode::Ok, content, RELEASED, &Values { numbers, texts, ..Values::NONE });
-    }
 }
 
-fn write_lock(name: &str, held: &Holding, content: ContentType, reply: &mut Reply<'_>) {
-    let numbers = &[held.slots.into(), held.token, held.left.as_millis()];
-    reply.answer(
-        StatusCode::Ok,
-        content,
-        HELD,
-        &Values { numbers, texts: &[name], ..Values::NONE },
-    );
+/// The nodes that hold a lock, or those that wait for it.
+struct Users<'a, 'n, const N: usize> {
+    api: &'a Api<'n, N>,
+    lock: &'a LockOverview<'a>,
+    hold: bool,
 }
 
-/// The name of the lock in the path.
-fn read_name<'s>(request: &Request<'_>, space: &'s mut [u8]) -> Result<&'s str, &'static str> {
-    let name = parts(request.path, b'/').nth(3).unwrap_or_default();
-    Request::decode(name, space).map_err(|_| WRONG_NAME)
-}
-
-fn read_name_and_token<'s>(
-    request: &Request<'_>,
-    space: &'s mut Space,
-) -> Result<(&'s str, u64), &'static str> {
-    let name = read_name(request, &mut space.0)?;
-    let token = request.argument("token", &mut space.1).ok().flatten();
-    let token = token.and_then(|token| parse_number(token.as_bytes()));
-    // Tokens are below 2^53, because many JSON parsers round greater numbers.
-    Ok((name, token.filter(|token| *token < 1 << 53).ok_or(WRONG_TOKEN)?))
-}
-
-fn read_wanted<'s>(
-    request: &Request<'_>,
-    space: &'s mut Space,
-) -> Result<Wanted<'s>, &'static str> {
-    let slots = request.argument("slots", &mut space.1).ok();
-    let slots =
-        slots.and_then(|given| given.map_or(Some(1), |slots| parse_number(slots.as_bytes())));
-    let slots = slots.filter(|slots| (1..=LOCK_SLOTS.into()).contains(slots));
-    let wait = read_seconds(request, "wait", Duration::ZERO);
-    let holds = read_switch(request, "hold").ok_or("hold is 0 or 1")?;
-    let ttl =
-        read_seconds(request, "ttl", TTL).filter(|t| (SHORTEST_TTL..=LONGEST_TTL).contains(t));
-    let ttl = ttl.ok_or("ttl is a number of seconds from 0.1 to 3600")?;
-    Ok(Wanted {
-        slots: slots.ok_or(WRONG_SLOTS)? as u16,
-        wait: wait.ok_or("wait is a number of seconds such as 30 or 0.5, at most a year")?,
-        waiter: None,
-        ttl: (!holds).then_some(ttl),
-        name: read_name(request, &mut space.0)?,
-        request: request
-            .argument("request", &mut space.1)
-            .map_err(|_| "request is a text of at most 64 bytes")?
-            .unwrap_or_default(),
-    })
+impl<const N: usize> Serialize for Users<'_, '_, N> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let users = self.lock.users.iter().filter(|user| (user.token != 0) == self.hold);
+        serializer.collect_seq(users.map(|user| types::LockUser {
+            address: Text::Of(&user.address),
+            name: self.api.name_of(user.address),
+            token: self.hold.then_some(user.token),
+            held_ms: self.hold.then_some(user.ms),
+            waited_ms: (!self.hold).then_some(user.ms),
+        }))
+    }
 }

@@ -1,281 +1,251 @@
-//! `GET /v1/members`: the member table, in pages.
+//! The members, and what changes this node among them: `join`, `leave`, `forget` and `tags`.
 
 use midge::config::are_tags;
-use midge::limits::TAGS_BYTES;
-use midge::node::VoterStatus;
-use midge::{Member, State};
+use midge::{Address, ConfigError, ForgetError, Instant, JoinError, Member, State};
 
-use super::Api;
-use super::arguments::{read_switch, refuse_query};
-use super::table::{Row, printable, write_titles};
-use crate::http::json::Object;
-use crate::http::{ContentType, Cursor, Next, Reply, Request, StatusCode, TextBuffer};
-use crate::http::{Values, fill, none, show};
-use crate::sys::text::{cut, parts, same_word};
+use super::call::{Call, Outcome};
+use super::{Api, types};
+use crate::discovery::address::{DEFAULT_PORT, OTHER_FAMILY, Target};
+use crate::discovery::address::{can_send_to, parse_address, parse_target};
+use crate::http::{StatusCode, Topic};
+use crate::runtime::voting::KEPT_VOTE;
+use crate::services::events::MemberFields;
+use crate::services::messages::{WRONG_TAGS, has_tags};
+use crate::services::tags::Refusal;
+use crate::sys::json::{Tags, Text, Texts};
+use crate::sys::text::parse_id;
 
-/// The forms of the answer, in [`Cursor::kind`].
-const JSON: u8 = 0;
-const TABLE: u8 = 1;
-const QUIET: u8 = 2;
+pub(super) const STATES: [State; 4] = [State::Alive, State::Suspect, State::Failed, State::Left];
 
-const ALL_STATES: u8 = 0b1111;
-const LIVE_STATES: u8 = 1 << State::Alive as u8 | 1 << State::Suspect as u8;
-/// If [`Cursor::mask`] of a JSON answer has this bit, a comma comes before the next row. For a table, the mask has
-/// another meaning: the extra width of the first column.
-const COMMA: u8 = 1;
+const KEPT_CLAIM: &str =
+    "the claim still names this cluster, so a new node has to take it over first. See the log";
 
-/// Where the columns of the table begin. The titles fit into 80 characters if no name is longer than 18.
-const ADDRESS: usize = 20;
-const STATE: usize = 42;
-const INCARNATION: usize = 50;
-const RTT: usize = 67;
-const TAGS: usize = 76;
+pub(super) const UNKNOWN: (StatusCode, &str) = (StatusCode::NotFound, "there is no such member");
 
-const TITLES: [(usize, &str); 6] = [
-    (0, "NAME"),
-    (ADDRESS, "ADDRESS"),
-    (STATE, "STATE"),
-    (INCARNATION, "INCARNATION"),
-    (RTT, "RTT"),
-    (TAGS, "TAGS"),
-];
-
-const WRONG_TAGS: &str = "tag is one or more of KEY=VALUE, separated by commas";
-
-/// The members that the client wants.
-pub(super) struct Filter<'a> {
-    /// The client wants only the addresses.
-    quiet: bool,
-    /// A member needs one of these states. Each state has one bit.
-    states: u8,
-    /// A member needs all of these tags; empty for no condition.
-    tags: &'a str,
+/// In the cursor, `at` is the slot of the next member, and `mask` the width of the names.
+pub(super) fn list<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let is_quiet = call.switch("quiet")?;
+    let states = match call.get("state") {
+        None if is_quiet => 1 << State::Alive as u8 | 1 << State::Suspect as u8,
+        None => u8::MAX,
+        Some(names) => read_states(names).ok_or_else(|| {
+            let why = "give one or more of alive, suspect, failed, left, separated by commas";
+            call.invalid("state", &why)
+        })?,
+    };
+    let tags = call.get("tag").unwrap_or_default();
+    if !are_tags(tags) {
+        return Err(call.invalid("tag", &WRONG_TAGS));
+    }
+    let listed = |from| {
+        let members = api.node.members(from);
+        members.filter(|(_, it)| states & 1 << it.state as u8 != 0 && has_tags(it, tags))
+    };
+    call.is_text |= is_quiet;
+    if call.is_new && is_quiet {
+        call.begin(StatusCode::Ok);
+    } else if call.is_new {
+        if call.is_text {
+            // With names of up to 18 bytes, the titles fit into 80 columns.
+            call.cursor.mask = listed(0).fold(18, |most, (_, it)| it.name.len().max(most)) as u8;
+        }
+        let (name, width) = (Text::Of(&"NAME"), call.cursor.mask.into());
+        let titles = format_args!(
+            "{name:width$}  ADDRESS               STATE   INCARNATION      RTT      TAGS"
+        );
+        call.begin_list(&types::Members { members: Texts::default() }, &titles);
+    }
+    let voters = api.node.voters(api.now);
+    for (slot, member) in listed(call.cursor.at as usize) {
+        if call.is_full() {
+            call.cursor.at = slot as u64;
+            return call.more();
+        }
+        if is_quiet {
+            call.text_line(&member.address);
+            continue;
+        }
+        let voter = voters.iter().find(|it| it.address == member.address && it.id == member.id);
+        write_member(call, &member, voter.map(|voter| api.leads(voter)));
+    }
+    call.end_list(format_args!(""))
 }
 
-/// Space for the arguments `state` and `tag`.
-type Space = ([u8; 64], [u8; TAGS_BYTES]);
-pub(super) const SPACE: Space = ([0; 64], [0; TAGS_BYTES]);
-
-impl<'a> Filter<'a> {
-    fn read(request: &Request<'_>, space: &'a mut Space) -> Result<Self, &'static str> {
-        let quiet = read_switch(request, "quiet").ok_or("quiet is 0 or 1")?;
-        let default = if quiet { LIVE_STATES } else { ALL_STATES };
-        let states = read_states(request, &mut space.0)?.unwrap_or(default);
-        Ok(Self { quiet, states, ..Self::of_live(request, space)? })
-    }
-
-    /// The live members with all tags in the argument `tag`.
-    pub(super) fn of_live(
-        request: &Request<'_>,
-        space: &'a mut Space,
-    ) -> Result<Self, &'static str> {
-        let tags = request.argument("tag", &mut space.1).map_err(|_| WRONG_TAGS)?;
-        Self::with_tags(tags.unwrap_or_default())
-    }
-
-    /// The live members with these tags.
-    pub(super) fn with_tags(tags: &'a str) -> Result<Self, &'static str> {
-        if !are_tags(tags) {
-            return Err(WRONG_TAGS);
-        }
-        Ok(Self { quiet: false, states: LIVE_STATES, tags })
-    }
-
-    pub(super) fn accepts(&self, member: &Member<'_>) -> bool {
-        let has = |tag: &str| tag.is_empty() || parts(member.tags, b',').any(|own| own == tag);
-        self.states & 1 << member.state as u8 != 0 && parts(self.tags, b',').all(has)
-    }
-}
-
-impl<const N: usize> Api<'_, N> {
-    pub(super) fn members(
-        &mut self,
-        request: &Request<'_>,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let mut space = SPACE;
-        let filter = match Filter::read(request, &mut space) {
-            Ok(filter) => filter,
-            Err(why) => {
-                refuse_query(request, reply, content, why);
-                return Next::Done;
-            }
-        };
-        let (kind, content) = match (filter.quiet, content) {
-            (true, _) => (QUIET, ContentType::Text),
-            (false, ContentType::Text) => (TABLE, ContentType::Text),
-            (false, _) => (JSON, ContentType::Json),
-        };
-        let page = reply.begin(StatusCode::Ok, content);
-        let mut mask = 0;
-        match kind {
-            JSON => page.push(b"{\"members\":["),
-            TABLE => {
-                mask = self.column_shift(&filter);
-                write_titles(Row::shifted(page, mask.into()), &TITLES);
-            }
-            _ => {}
-        }
-        self.write_members(&filter, Cursor { kind, mask, at: 0 }, page)
-    }
-
-    /// How much wider the first column must be for the longest name.
-    fn column_shift(&self, filter: &Filter<'_>) -> u8 {
-        let listed = self.node.members(0).filter(|(_, member)| filter.accepts(member));
-        // The length in bytes is enough, because a name has no more characters than bytes. A name has at most 63 bytes,
-        // so the result fits into a `u8`.
-        let longest =
-            listed.fold(ADDRESS - 2, |longest, (_, member)| longest.max(member.name.len()));
-        (longest - (ADDRESS - 2)) as u8
-    }
-
-    pub(super) fn resume_members(
-        &mut self,
-        request: &Request<'_>,
-        cursor: Cursor,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let mut space = SPACE;
-        // The same filter was valid for the first page.
-        let Ok(filter) = Filter::read(request, &mut space) else { return Next::Done };
-        self.write_members(&filter, cursor, reply.page())
-    }
-
-    /// Writes rows from the cursor on until the page is full.
-    fn write_members(
-        &self,
-        filter: &Filter<'_>,
-        mut cursor: Cursor,
-        page: &mut TextBuffer<'_>,
-    ) -> Next {
-        let voters = self.node.voters(self.now);
-        for (slot, member) in self.node.members(cursor.at as usize) {
-            if filter.accepts(&member) {
-                let mark = page.mark();
-                match cursor.kind {
-                    JSON => {
-                        let is_same =
-                            |it: &&VoterStatus| it.address == member.address && it.id == member.id;
-                        let leads = voters.iter().find(is_same).map(|it| self.leads(it));
-                        json_row(page, &member, leads, cursor.mask & COMMA != 0);
-                    }
-                    TABLE => table_row(page, &member, cursor.mask.into()),
-                    _ => page.display(&format_args!("{}\n", member.address)),
-                }
-                if !page.keep(mark) {
-                    return Next::More(cursor);
-                }
-                if cursor.kind == JSON {
-                    cursor.mask = COMMA;
-                }
-            }
-            cursor.at = slot as u64 + 1;
-        }
-        let mark = page.mark();
-        if cursor.kind == JSON {
-            page.push(b"]}\n");
-        }
-        if page.keep(mark) { Next::Done } else { Next::More(cursor) }
-    }
-}
-
-fn read_states(request: &Request<'_>, space: &mut [u8]) -> Result<Option<u8>, &'static str> {
-    const WRONG: &str = "state is one or more of alive, suspect, failed, left, separated by commas";
-    let given = request.argument("state", space).map_err(|_| WRONG)?;
-    let Some(given) = given else { return Ok(None) };
-    let all = [State::Alive, State::Suspect, State::Failed, State::Left];
-    let mut mask = 0;
-    for name in parts(given, b',') {
-        let state = all
-            .iter()
-            .find(|state| same_word(state.name().as_bytes(), name.as_bytes()))
-            .ok_or(WRONG)?;
-        mask |= 1 << *state as u8;
-    }
-    Ok(Some(mask))
+/// One bit for each state.
+fn read_states(names: &str) -> Option<u8> {
+    names.split(',').try_fold(0, |bits, name| {
+        let state = STATES.iter().find(|state| state.name().eq_ignore_ascii_case(name))?;
+        Some(bits | 1 << *state as u8)
+    })
 }
 
 /// `leads` is `None` for a member without a vote.
-pub(super) fn json_row(
-    page: &mut TextBuffer<'_>,
-    member: &Member<'_>,
-    leads: Option<bool>,
-    comma: bool,
-) {
-    page.push(if comma { b",\n" } else { b"\n" });
-    member_json(page, member, "");
-    let values = Values {
-        numbers: &[
-            leads.is_some().into(),
-            (leads == Some(true)).into(),
-            member.rtt_us.into(),
-            member.own.into(),
-        ],
-        ..Values::NONE
-    };
-    fill(page, true, ",\"voter\":?a,\"leader\":?b,\"rtt_us\":~c,\"self\":?d}", &values);
-}
-
-/// Writes the fields that a member has in every answer. `end` is `}`, or empty if the caller adds further fields.
-pub(super) fn member_json(page: &mut TextBuffer<'_>, member: &Member<'_>, end: &str) {
-    const FIELDS: &str = "{\"name\":$a,\"addr\":!a,\"id\":!i,\"state\":$b,\"epoch\":#a,\
-                          \"refutation\":#b,\"tags\":!t";
-    let values = Values {
-        numbers: &[member.incarnation.epoch, member.incarnation.refutation.into()],
-        texts: &[member.name, member.state.name()],
-        write: &|page, what, in_json| match what {
-            b'a' => show(page, in_json, &member.address),
-            b'i' => write_id(page, in_json, member.id),
-            _ => write_tags(page, in_json, member.tags),
+fn write_member(call: &mut Call<'_, '_>, member: &Member<'_>, leads: Option<bool>) {
+    let (fields, width) = (MemberFields::of(member), call.cursor.mask.into());
+    let rtt = format_args!("{}.{:02} ms", member.rtt_us / 1_000, member.rtt_us % 1_000 / 10);
+    let row = format_args!(
+        "{:width$}  {:21} {:7} {:16} {:8} {}",
+        Text::unless_empty(&member.name),
+        fields.addr,
+        fields.state,
+        Text::Of(&member.incarnation),
+        if member.own {
+            Text::Of(&"self")
+        } else {
+            Text::maybe((member.rtt_us > 0).then_some(&rtt))
         },
-    };
-    fill(page, true, FIELDS, &values);
-    fill(page, true, end, &values);
+        Text::Of(&member.tags),
+    );
+    call.item(&fields, &row);
+    if !call.is_text {
+        call.reply.page().take_back("}".len());
+        call.reply.page().json_fields(&types::MemberRole {
+            voter: leads.is_some(),
+            leader: leads == Some(true),
+            rtt_us: types::unless_zero(member.rtt_us.into()),
+            is_self: member.own,
+        });
+    }
 }
 
-pub(super) fn write_tags(page: &mut TextBuffer<'_>, in_json: bool, tags: &str) {
-    if !in_json {
-        return printable(page, tags);
+/// Finds a member by its address, name or id. An address is returned even if no member has it. If several members have
+/// the name, `is_meant` has to choose exactly one of them.
+pub(super) fn find<const N: usize>(
+    api: &Api<'_, N>,
+    node: &str,
+    is_meant: &dyn Fn(&Member<'_>) -> bool,
+) -> Result<Address, (StatusCode, &'static str)> {
+    if let Ok(address) = parse_address(node, DEFAULT_PORT) {
+        return Ok(address);
     }
-    let mut object = Object::open(page);
-    for tag in parts(tags, b',') {
-        if let Some((key, value)) = cut(tag, b'=') {
-            object.text(key, value);
+    let id = parse_id(node).filter(|id| *id != 0);
+    let (mut all, mut meant) = ((0, Address::NONE), (0, Address::NONE));
+    for (_, member) in api.node.members(0) {
+        if member.name == node && !node.is_empty() || Some(member.id) == id {
+            all = (all.0 + 1, member.address);
+            if is_meant(&member) {
+                meant = (meant.0 + 1, member.address);
+            }
         }
     }
-    object.close();
+    match (all, meant) {
+        ((0, _), _) => Err(UNKNOWN),
+        ((1, address), _) | (_, (1, address)) => Ok(address),
+        _ => Err((StatusCode::Conflict, "several members have this name; give an address")),
+    }
 }
 
-pub(super) fn write_id(page: &mut TextBuffer<'_>, in_json: bool, id: u64) {
-    if id == 0 {
-        return none(page, in_json);
-    }
-    write_hex(page, in_json, id, 16);
+pub(super) fn forget<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let found = find(api, call.required("node")?, &|member| member.state == State::Failed);
+    let forgotten = found.and_then(|address| match api.node.forget(api.now, address) {
+        Ok(()) => Ok(address),
+        Err(ForgetError::Unknown) => Err(UNKNOWN),
+        Err(ForgetError::Live) => Err((
+            StatusCode::Conflict,
+            "it is alive or suspect; only a failed member can be forgotten",
+        )),
+    });
+    let address = forgotten.map_err(|(status, why)| call.refuse_value(status, "node", &why))?;
+    let answer = types::Forgotten { forgotten: Text::Of(&address) };
+    call.answer(&answer, &format_args!("forgotten: {address}"))
 }
 
-pub(super) fn write_hex(page: &mut TextBuffer<'_>, in_json: bool, number: u64, digits: u32) {
-    let quote = if in_json { "\"" } else { "" };
-    page.push(quote.as_bytes());
-    page.hex(number, digits);
-    page.push(quote.as_bytes());
+pub(super) fn join<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let target = parse_target(call.required("addr")?, DEFAULT_PORT);
+    let target = target.map_err(|error| call.invalid("addr", &error))?;
+    if let Target::Address(address) = target
+        && !can_send_to(api.about.bound, address)
+    {
+        return Err(call.invalid("addr", &OTHER_FAMILY));
+    }
+    api.seeds.request(api.now, api.node, target).map_err(|error| {
+        let status = match error {
+            JoinError::Unusable => StatusCode::BadRequest,
+            JoinError::Full | JoinError::Leaving => StatusCode::Conflict,
+        };
+        call.refuse_value(status, "addr", &error)
+    })?;
+    let answer = types::Joining { seed: Text::Of(&target), joined: api.node.status().joined };
+    call.answer(&answer, &format_args!("joining through {target}"))
 }
 
-pub(super) fn table_row(page: &mut TextBuffer<'_>, member: &Member<'_>, shift: usize) {
-    let mut row = Row::shifted(page, shift);
-    printable(row.at(0), if member.name.is_empty() { "-" } else { member.name });
-    row.at(ADDRESS).display(&member.address);
-    row.at(STATE).display(&member.state);
-    row.at(INCARNATION).display(&member.incarnation);
-    let (ms, us) = (member.rtt_us / 1_000, member.rtt_us % 1_000);
-    let rtt = row.at(RTT);
-    match (member.own, member.rtt_us) {
-        (true, _) => rtt.push(b"self"),
-        (false, 0) => rtt.push(b"-"),
-        _ => rtt.display(&format_args!("{ms}.{:02} ms", us / 10)),
+/// With `wait=1`, the answer begins at once, and ends when the node has left.
+pub(super) fn leave<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    if call.is_new {
+        let waits = call.switch("wait")?;
+        if api.node.may_stop() {
+            let why = "this agent has stopped, and is about to exit: its node stays a member";
+            return Err(call.refuse(StatusCode::Conflict, &why));
+        }
+        api.locks.stop_waiting(api.now);
+        api.node.leave(api.now);
+        call.begin(StatusCode::Accepted);
+        call.line(&types::Leaving { leaving: true }, &"leaving");
+        // Other clients must not keep the node from leaving, even if they have all places to wait.
+        if !waits || !call.reply.may_wait() {
+            return Ok(());
+        }
+        if !call.is_text {
+            call.reply.page().take_back("}\n".len());
+        }
     }
-    if !member.tags.is_empty() {
-        printable(row.at(TAGS), member.tags);
+    if api.voting.is_running || !api.node.has_left() {
+        return call.wait(Instant::FAR_FUTURE);
     }
-    row.end();
+    let (kept_vote, kept_claim) = (api.node.has_kept_vote(), api.node.has_kept_claim());
+    if !call.is_text {
+        call.reply.page().json_fields(&types::Left { kept_vote, kept_claim });
+        call.reply.page().push(b"\n");
+    }
+    for (is_kept, warning) in [(kept_vote, KEPT_VOTE), (kept_claim, KEPT_CLAIM)] {
+        if is_kept && call.is_text {
+            call.text_line(&format_args!("warning: {warning}"));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn tags<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let tags = api.node.status().own.tags;
+    let answer = types::OwnTags { tags: Tags(tags), trouble: Text::Null };
+    call.answer(&answer, &format_args!("tags: {}", Text::Of(&tags)))
+}
+
+/// The answer to a request with `hold=1` never ends.
+pub(super) fn change_tags<const N: usize>(
+    api: &mut Api<'_, N>,
+    call: &mut Call<'_, '_>,
+) -> Outcome {
+    let holds = call.switch("hold")?;
+    if call.is_new {
+        let (name, changed) = match (call.get("set"), call.get("remove")) {
+            (Some(tag), None) if tag.contains(',') => {
+                return Err(call.invalid("set", &"a tag has no comma; set each tag separately"));
+            }
+            (None, Some(key)) if key.contains('=') || key.contains(',') => {
+                return Err(call.invalid("remove", &"give only the key of one tag"));
+            }
+            (Some(tag), None) if holds => {
+                call.need_place()?;
+                ("set", api.holds.hold(api.node, api.now, tag))
+            }
+            (Some(tag), None) => ("set", api.holds.change(api.node, api.now, tag, false)),
+            (None, Some(key)) if !holds => {
+                ("remove", api.holds.change(api.node, api.now, key, true))
+            }
+            _ => {
+                let why =
+                    "one tag at a time: give set=KEY=VALUE, with or without hold=1, or remove=KEY";
+                return Err(call.refuse(StatusCode::BadRequest, &why));
+            }
+        };
+        changed.map_err(|why| {
+            let is_invalid = why == Refusal::Node(ConfigError::Tags);
+            let status = if is_invalid { StatusCode::BadRequest } else { StatusCode::Conflict };
+            call.refuse_value(status, name, &why)
+        })?;
+        tags(api, call)?;
+    }
+    call.reply.wait_for(Topic::Own);
+    if holds { call.wait(Instant::FAR_FUTURE) } else { Ok(()) }
 }

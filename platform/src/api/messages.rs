@@ -1,160 +1,231 @@
-//! `POST /v1/send` and `POST /v1/broadcast`: clients send messages to the leader, or to many members.
+//! Clients send messages, and programs of this node get and answer them.
 
-use midge::limits::TAGS_BYTES;
-use midge::message::Failure;
-use midge::{Duration, Instant};
+use core::fmt::{self, Display};
 
-use super::Api;
-use super::answers::{MessageWriter, write_error};
-use super::arguments::{self, content_type, read_seconds};
-use crate::http::{ContentType, Cursor, NO_PLACE, Next, Reply, Request, StatusCode, TextBuffer};
-use crate::services::messages::{Outcome, Progress, WRONG_TAGS};
-use crate::services::refusal::{Cause, Refusal};
+use base64ct::{Base64, Encoding as _};
+use midge::message::{Failure, Kind};
+use midge::{Address, Duration, Instant};
 
-/// How long a client waits for answers if it gives no timeout.
-const TIMEOUT: Duration = Duration::from_secs(10);
-const LONGEST_TIMEOUT: Duration = Duration::from_secs(3_600);
+use super::call::{Call, Outcome};
+use super::{Api, types};
+use crate::http::{ContentType, Cursor, StatusCode};
+use crate::services::messages::{ANSWER_TIMEOUT, AnswerError, Kinds, Progress, Reaction};
+use crate::services::refusal::{Refusal, check_running};
+use crate::sys::json::Text;
+use crate::sys::text::parse_number;
 
-pub(super) const TOO_MANY: arguments::Refusal = (StatusCode::Busy, NO_PLACE);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Makes a cursor from the number of the request and from the position of `writer` in the message that it writes.
-fn cursor(number: u32, writer: &MessageWriter) -> Cursor {
-    let at = u64::from(number) << 32 | writer.position as u64;
-    Cursor { kind: 0, mask: writer.is_begun.into(), at }
+/// In [`Cursor::kind`]: the program is getting the message with the number `at`. Before that, it waits for the kinds in
+/// `mask` until the instant `at`.
+const GETS: u8 = 1;
+
+fn read_timeout(call: &mut Call<'_, '_>) -> Outcome<Duration> {
+    call.need_place()?;
+    Ok(call.seconds("timeout", 1..=3_600_000, "from 0.001 to 3600")?.unwrap_or(DEFAULT_TIMEOUT))
 }
 
-fn read_cursor(cursor: Cursor) -> (u32, MessageWriter) {
-    let position = cursor.at as u32 as usize;
-    (number_in(cursor), MessageWriter { position, is_begun: cursor.mask != 0 })
-}
-
-pub(super) const fn number_in(cursor: Cursor) -> u32 {
-    (cursor.at >> 32) as u32
-}
-
-impl<const N: usize> Api<'_, N> {
-    /// Sends a message to the leader.
-    pub(super) fn send(
-        &mut self,
-        request: &Request<'_>,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let called = read_timeout(request, reply).and_then(|timeout| {
-            self.messages.send(self.node, self.now, self.about.started, request.body, timeout)
-        });
-        match called {
-            Ok(number) => Next::Wait(cursor(number, &MessageWriter::START), Instant::FAR_FUTURE),
-            Err(why) => self.refuse(reply, content, &why),
-        }
+pub(super) fn send<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    if call.is_new {
+        let (timeout, body) = (read_timeout(call)?, call.request.body);
+        let sent = api.messages.send(api.node, api.now, api.about.started, body, timeout);
+        call.cursor.number = sent.map_err(|why| api.refuse(call, &why))?;
     }
+    let (from, result) = match api.messages.progress(call.cursor.number) {
+        Progress::Waits => return call.wait(Instant::FAR_FUTURE),
+        Progress::Next(outcome) => (outcome.from, outcome.result),
+        Progress::Over | Progress::Cut(_) => (Address::NONE, Err(Failure::Lost)),
+    };
+    match result {
+        Ok((body, token)) => {
+            call.reply.begin(StatusCode::Ok, ContentType::Bytes).push(body);
+            call.reply.add_headers(format_args!("Midge-From: {from}\r\nMidge-Token: {token}\r\n"));
+        }
+        Err(failure) => _ = api.refuse(call, &Refusal::of_leader(api.node, &api.clocks(), failure)),
+    }
+    api.messages.end_call(api.now, call.cursor.number);
+    Ok(())
+}
 
-    /// Writes the answer of the leader, when it has arrived, as the body of the HTTP answer.
-    pub(super) fn resume_send(
-        &mut self,
-        request: &Request<'_>,
-        from: Cursor,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let (number, mut writer) = read_cursor(from);
-        let (leader, result) = match self.messages.progress(number) {
-            Progress::Waits => return Next::Wait(from, Instant::FAR_FUTURE),
-            Progress::Next(Outcome { from, result }) => (from, result),
-            Progress::Over | Progress::Cut(_) => (midge::Address::NONE, Err(Failure::Lost)),
-        };
+/// In the cursor, `at` says how much of the present answer is written as text.
+pub(super) fn broadcast<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    if call.is_new {
+        let (timeout, tags) = (read_timeout(call)?, call.get("tag").unwrap_or_default());
+        let sent = api.messages.broadcast(api.node, api.now, tags, call.request.body, timeout);
+        call.cursor.number = sent.map_err(|why| api.refuse(call, &why))?;
+        call.begin_lines();
+        return call.wait(Instant::FAR_FUTURE);
+    }
+    follow_answers(api, call, &|api, call, address, result| {
+        let member = Who(address, api.name_of(address));
         match result {
-            Ok((body, token)) => {
-                let lines = format_args!("Midge-From: {leader}\r\nMidge-Token: {token}\r\n");
-                if !writer.write_message(reply, lines, body) {
-                    return Next::More(cursor(number, &writer));
-                }
-            }
-            Err(failure) => {
-                let why = Refusal::of_leader(self.node, &self.clocks(), failure);
-                self.refuse(reply, content_type(request), &why);
+            Err(failure) => write_error(call, Some(&member), &failure.into()),
+            Ok(body) if call.is_text => return write_next_line(call, &member, body),
+            Ok(body) => {
+                let (text, base64) = (str::from_utf8(body).ok(), in_base64(body));
+                let answer = types::MemberAnswer {
+                    addr: Text::Of(&address),
+                    name: Text::Of(&member.1),
+                    answer: Text::maybe(text.as_ref()),
+                    answer_base64: Text::maybe(text.is_none().then_some(&base64)),
+                };
+                call.line(&answer, &"");
             }
         }
-        self.messages.end_call(self.now, number);
-        Next::Done
-    }
+        true
+    })
+}
 
-    /// Sends a message to the live members that have all tags in the argument `tag`.
-    pub(super) fn broadcast(
-        &mut self,
-        request: &Request<'_>,
-        content: ContentType,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let mut space = [0; TAGS_BYTES];
-        let called = read_timeout(request, reply).and_then(|timeout| {
-            let tags = request.argument("tag", &mut space);
-            let tags =
-                tags.map_err(|_| Refusal::new(Cause::Invalid, WRONG_TAGS))?.unwrap_or_default();
-            self.messages.broadcast(self.node, self.now, tags, request.body, timeout)
-        });
-        match called {
-            Ok(number) => {
-                let is_text = content == ContentType::Text;
-                reply.begin(StatusCode::Ok, if is_text { content } else { ContentType::JsonLines });
-                Next::Wait(cursor(number, &MessageWriter::START), Instant::FAR_FUTURE)
+/// Writes what a member has answered, or a part of it. Returns whether it is complete.
+type WriteAnswer<const N: usize> =
+    dyn Fn(&Api<'_, N>, &mut Call<'_, '_>, Address, Result<&[u8], Failure>) -> bool;
+
+/// Writes the answers to the request in [`Cursor::number`] as they come.
+pub(super) fn follow_answers<const N: usize>(
+    api: &mut Api<'_, N>,
+    call: &mut Call<'_, '_>,
+    write: &WriteAnswer<N>,
+) -> Outcome {
+    let number = call.cursor.number;
+    while !call.is_full() {
+        match api.messages.progress(number) {
+            Progress::Waits => return call.wait(Instant::FAR_FUTURE),
+            Progress::Next(outcome) => {
+                if write(api, call, outcome.from, outcome.result.map(|(body, _)| body)) {
+                    api.messages.finish_outcome(number);
+                    call.cursor.at = 0;
+                }
             }
-            Err(why) => self.refuse(reply, content, &why),
+            end => {
+                if let Progress::Cut(why) = end {
+                    write_error(call, None, &why);
+                }
+                api.messages.end_call(api.now, number);
+                return Ok(());
+            }
         }
     }
+    // Unlike `more`, this takes a place to wait, which later pages need.
+    call.wait(api.now)
+}
 
-    /// Writes answers and errors until the page is full.
-    pub(super) fn resume_broadcast(
-        &mut self,
-        request: &Request<'_>,
-        from: Cursor,
-        reply: &mut Reply<'_>,
-    ) -> Next {
-        let in_json = content_type(request) != ContentType::Text;
-        let ((number, mut writer), page) = (read_cursor(from), reply.page());
-        loop {
-            let (member, result) = match self.messages.progress(number) {
-                Progress::Next(Outcome { from, result }) => (from, result),
-                Progress::Waits => return Next::Wait(cursor(number, &writer), Instant::FAR_FUTURE),
-                end => {
-                    if !write_end(page, in_json, end) {
-                        return Next::More(cursor(number, &writer));
-                    }
-                    break;
-                }
-            };
-            let name = self.node.member(member).map_or("", |member| member.name);
-            let is_whole = match result {
-                Ok((body, _)) if in_json => writer.write_json(page, (member, name), body),
-                Ok((body, _)) => writer.write_text(page, (member, name), body),
-                Err(failure) => {
-                    write_error(page, in_json, Some((member, name)), Refusal::from(failure).into())
-                }
-            };
-            if !is_whole {
-                return Next::More(cursor(number, &writer));
-            }
-            writer = MessageWriter::START;
-            self.messages.finish_outcome(number);
-        }
-        self.messages.end_call(self.now, number);
-        Next::Done
+/// The address and the name of a member, at the beginning of a line.
+struct Who<'a>(Address, &'a str);
+
+impl Display for Who<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}{}: ", self.0, if self.1.is_empty() { "" } else { " " }, Text::Of(&self.1))
     }
 }
 
-/// The timeout of a request, if the server has a place for it to wait.
-fn read_timeout(request: &Request<'_>, reply: &Reply<'_>) -> Result<Duration, Refusal> {
-    if !reply.may_wait() {
-        return Err(Refusal::new(Cause::Busy, NO_PLACE));
+/// Writes why a member has not answered, or without one, why no more answers follow.
+fn write_error(call: &mut Call<'_, '_>, member: Option<&Who<'_>>, why: &Refusal) {
+    let text = why.text();
+    let mut error = types::Error::new(why.cause.into(), &text);
+    let mut who: &dyn Display = &"";
+    if let Some(member) = member {
+        (error.addr, error.name, who) = (Text::Of(&member.0), Text::Of(&member.1), member);
     }
-    let timeout = read_seconds(request, "timeout", TIMEOUT);
-    let timeout =
-        timeout.filter(|time| (Duration::from_millis(1)..=LONGEST_TIMEOUT).contains(time));
-    let why = "timeout is a number of seconds, such as 30 or 0.5, and at most 3600";
-    timeout.ok_or(Refusal::new(Cause::Invalid, why))
+    // `midge broadcast` recognises errors by the `!`.
+    call.line(&error, &format_args!("! {who}{text}"));
 }
 
-/// Writes why no more answers follow, unless all have arrived. Returns `false` if the page has no room for this.
-pub(super) fn write_end(page: &mut TextBuffer<'_>, in_json: bool, end: Progress<'_>) -> bool {
-    let Progress::Cut(why) = end else { return true };
-    write_error(page, in_json, None, (*why).into())
+/// Returns whether this was the last line.
+fn write_next_line(call: &mut Call<'_, '_>, member: &Who<'_>, body: &[u8]) -> bool {
+    let rest = body.get(call.cursor.at as usize..).unwrap_or_default();
+    let len = rest.iter().position(|byte| *byte == b'\n').unwrap_or(rest.len());
+    let page = call.reply.page();
+    page.display(member);
+    for chunk in rest[..len].utf8_chunks() {
+        page.display(&Text::Of(&chunk.valid()));
+        page.push(if chunk.invalid().is_empty() { b"" } else { b"?" });
+    }
+    page.push(b"\n");
+    call.cursor.at += len as u64 + 1;
+    len + 1 >= rest.len()
+}
+
+fn in_base64(bytes: &[u8]) -> impl Display {
+    fmt::from_fn(move |f| {
+        // Base64 turns 3 bytes into 4 digits, so only the last piece has padding.
+        bytes.chunks(48).try_for_each(|piece| {
+            f.write_str(Base64::encode(piece, &mut [0; 64]).unwrap_or_default())
+        })
+    })
+}
+
+/// A program waits for the next message to this node.
+pub(super) fn receive<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let now = api.clocks();
+    if call.is_new {
+        let kinds = match call.get("kind") {
+            None => Kinds::ALL,
+            Some("send") => Kinds::SEND,
+            Some("broadcast") => Kinds::BROADCAST,
+            Some(_) => return Err(call.invalid("kind", &"give send or broadcast")),
+        };
+        let until = call.time_to_wait()?.map_or(Instant::FAR_FUTURE, |wait| api.now + wait);
+        check_running(api.node).map_err(|why| api.refuse(call, &why))?;
+        call.need_place()?;
+        api.messages.start_waiting(api.node, &now, kinds);
+        (call.cursor.mask, call.cursor.at) = (kinds.0, until.as_micros());
+    }
+    let (kinds, until) = (Kinds(call.cursor.mask), Instant::from_micros(call.cursor.at));
+    let next = api.messages.next_request(api.node, &now, kinds, true);
+    let running = check_running(api.node);
+    if next.is_none() && api.now < until && running.is_ok() {
+        return call.wait(until);
+    }
+    // The program will probably wait again soon, so the node takes messages for a short time.
+    api.messages.stop_waiting(api.now, kinds, running.is_ok());
+    let Some((id, message)) = next.and_then(|id| Some((id, api.messages.received(id)?))) else {
+        running.map_err(|why| api.refuse(call, &why))?;
+        call.reply.begin(StatusCode::NoContent, ContentType::Text);
+        return Ok(());
+    };
+    let (reply, from) = (&mut *call.reply, message.from);
+    reply.set_cursor_if_unsent(Cursor { kind: GETS, at: id, ..Cursor::default() });
+    reply.begin(StatusCode::Ok, ContentType::Bytes).push(message.body);
+    let kind = if message.kind == Kind::Send { "send" } else { "broadcast" };
+    reply.add_headers(format_args!(
+        "Midge-Id: {id}\r\nMidge-Kind: {kind}\r\nMidge-From: {from}\r\n"
+    ));
+    if message.kind == Kind::Send {
+        reply.add_headers(format_args!("Midge-Token: {}\r\n", message.token));
+    }
+    Ok(())
+}
+
+/// If the program has not got its whole message, another program may get it.
+pub(super) fn abandon_receiving<const N: usize>(api: &mut Api<'_, N>, cursor: Cursor) {
+    if cursor.kind == GETS {
+        api.messages.put_back(cursor.at);
+    } else {
+        api.messages.stop_waiting(api.now, Kinds(cursor.mask), false);
+    }
+}
+
+/// A program answers a message.
+pub(super) fn answer<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let (reaction, result) = match (call.switch("failed")?, call.switch("declined")?) {
+        (false, false) => (Reaction::Answered, "answered"),
+        (true, false) => (Reaction::Failed, "failed"),
+        (false, true) => (Reaction::Declined, "declined"),
+        (true, true) => return Err(call.invalid("declined", &"it does not go with failed=1")),
+    };
+    // No message has the greatest number.
+    let id = parse_number(call.required("name")?.as_bytes()).unwrap_or(u64::MAX);
+    match api.messages.answer(api.now, id, reaction, call.request.body) {
+        Ok(()) => call.answer(&types::Answered { id, result }, &result),
+        Err(AnswerError::Busy(pause)) => {
+            call.need_place()?;
+            call.wait(api.now + pause)
+        }
+        // The server refuses a body that is too long.
+        Err(AnswerError::Unknown | AnswerError::TooLong) => {
+            const { assert!(ANSWER_TIMEOUT.as_millis() == 40_000) };
+            let why = "no such message waits for an answer: it was answered, or the 40 s for an answer are over";
+            Err(call.refuse(StatusCode::NotFound, &why))
+        }
+    }
 }

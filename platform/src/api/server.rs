@@ -5,9 +5,10 @@ use midge::{Duration, Instant};
 
 use super::socket::{self, ApiListener, NoApi};
 use super::{About, Api, Counters, VotingStatus};
-use crate::http::{BindError, Buffers, SLOTS, Server, Topic};
+use crate::http::{Buffers, SLOTS, Server, Topic};
 use crate::runtime::{API, Bootstrap, CAPACITY, Driver, Services, StartError};
 use crate::sys::arena::allocations;
+use crate::sys::bind::BindError;
 use crate::sys::logger::{dropped, say};
 use crate::sys::os;
 use crate::sys::poll::{Event, Poll};

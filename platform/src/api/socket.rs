@@ -9,8 +9,9 @@ use nix::errno::Errno;
 use nix::sys::stat::Mode;
 use nix::unistd::mkdir;
 
-use crate::http::{Access, BindError, LISTENERS, Listener, UnixSocket, bind_unix};
+use crate::http::{LISTENERS, Listener};
 use crate::runtime::{ApiSettings, StartError, udp};
+use crate::sys::bind::{Access, BindError, UnixSocket, bind_unix};
 use crate::sys::logger::say;
 use crate::sys::os::retry_while_taken;
 use crate::sys::socket::{PATH_BYTES, Socket, SocketPath, SocketPaths};

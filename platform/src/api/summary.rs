@@ -2,49 +2,39 @@
 
 use core::fmt::{self, Display as _};
 
-use midge::config::short_name;
 use midge::council::{Constants, EntryState, FoundError, NoLease, Now, Obstacle};
-use midge::limits::VOTERS;
 use midge::node::VoterStatus;
 use midge::{Address, Instant, Leadership, Node, State, TimeWindow, Validity};
 
-use super::Api;
 use crate::state::council_file::{NewId, Trouble};
-use crate::sys::text::printable;
 
 /// What the agent knows about this node's vote and about founding. The core does not know this.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct VotingStatus {
+pub(crate) struct VotingStatus {
     /// Why this node cannot write its record.
-    pub disk: Option<Trouble>,
+    pub(crate) disk: Option<Trouble>,
     /// This node may vote, and since its start has not written its record, or its promise is not over.
-    pub awaits_disk: bool,
+    pub(crate) awaits_disk: bool,
     /// This node may vote, and has not had the bounded clock that it needs since its start.
-    pub awaits_clock: bool,
+    pub(crate) awaits_clock: bool,
     /// This node may vote, and has not reached the council that its fleet seems to have since its start.
-    pub awaits_council: bool,
+    pub(crate) awaits_council: bool,
     /// This node was a voter before its restart, and the leader has not replaced that voter yet.
-    pub awaits_replacement: bool,
+    pub(crate) awaits_replacement: bool,
     /// Why this node started with a new node id.
-    pub new_id: Option<NewId>,
+    pub(crate) new_id: Option<NewId>,
     /// The agent has not handled the end of a leave or a stop yet.
-    pub is_running: bool,
+    pub(crate) is_running: bool,
     /// Why this node does not found a council although an option tells it to.
-    pub not_founding: Option<FoundError>,
+    pub(crate) not_founding: Option<FoundError>,
     /// Names of `--bootstrap-members` do not resolve yet.
-    pub awaits_founders: bool,
+    pub(crate) awaits_founders: bool,
     /// The last call of the claim store has failed, or its answer was no entry.
-    pub claim_fails: bool,
+    pub(crate) claim_fails: bool,
     /// A council that this node founds gets these constants.
-    pub constants: Constants,
+    pub(crate) constants: Constants,
     /// When this node learned of its present council.
-    pub council_since: Instant,
-}
-
-impl<const N: usize> Api<'_, N> {
-    pub(super) fn summary(&self) -> Summary<'_, N> {
-        Summary { node: self.node, now: self.clocks(), voting: self.voting }
-    }
+    pub(crate) council_since: Instant,
 }
 
 pub(super) fn count_live(voters: &[VoterStatus]) -> usize {
@@ -56,14 +46,10 @@ pub(super) fn has_lost_vote(voter: &VoterStatus) -> bool {
     !voter.is_live && matches!(voter.state, Some((State::Alive | State::Suspect, _)))
 }
 
-/// What to do about a leader that is a `midge-mini`, or has the tag `locks=no`.
-pub(super) const TO_GET_LOCKS: &str =
-    "start an agent with --state-dir that may vote: it takes over";
-
 pub(super) struct Summary<'a, const N: usize> {
-    node: &'a Node<N>,
-    now: Now,
-    voting: &'a VotingStatus,
+    pub(super) node: &'a Node<N>,
+    pub(super) now: Now,
+    pub(super) voting: &'a VotingStatus,
 }
 
 impl<const N: usize> fmt::Display for Summary<'_, N> {
@@ -98,15 +84,7 @@ impl<const N: usize> Summary<'_, N> {
     /// The name of a member, or its address if it has none.
     fn name(&self, address: Address) -> impl fmt::Display {
         fmt::from_fn(move |f| match self.node.member(address) {
-            Some(member) if !member.name.is_empty() => {
-                // The status has no room for the long names of both the old and the new voters.
-                let is_crowded = self.node.record().state.configuration.voters().count() > VOTERS;
-                let short = short_name(member.name);
-                let mut result = Ok(());
-                let name = if is_crowded { &short } else { member.name };
-                printable(name, &mut |piece| result = result.and(f.write_str(piece)));
-                result
-            }
+            Some(member) if !member.name.is_empty() => f.write_str(member.name),
             _ => address.fmt(f),
         })
     }
@@ -131,7 +109,7 @@ impl<const N: usize> Summary<'_, N> {
             write!(f, "; {} is not ready", self.name(voter.address))?;
         }
         if self.node.member(leader).is_some_and(|it| it.refuses_locks()) {
-            write!(f, "; this leader grants no locks. If you use them, {TO_GET_LOCKS}")?;
+            f.write_str("; this leader grants no locks. If you use them, start an agent with --state-dir that may vote: it takes over")?;
         }
         Ok(())
     }

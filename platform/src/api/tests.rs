@@ -5,15 +5,15 @@ use midge::config::Config;
 use midge::council::ClaimCall;
 use midge::limits::MTU_BYTES;
 use midge::node::WithParts;
-use midge::{Duration, Incarnation, Member, State, Status, Validity};
+use midge::{Duration, Incarnation, State, Validity};
 use serde_json::Value;
 
-use super::members::{json_row, table_row};
+use super::stats::{LoopStats, SyncStats};
 use super::*;
 use crate::discovery::seeds::Source;
-use crate::http::TextBuffer;
-use crate::http::reply::BODY_ROOM;
 use crate::http::tests::harness::{Answer, Timed, World, get};
+use crate::http::{App, Cursor, Next, Request};
+use crate::programs::hooks::HookStats;
 use crate::services::keys::orders::KeyOrders;
 use crate::services::locks::{Locks, OWN};
 use crate::services::messages::{self, Messages};
@@ -79,12 +79,13 @@ impl App for Cluster {
         Self::of(vec![Box::new(Node::EMPTY)]).api().body_limit(request)
     }
 
-    fn respond(&mut self, request: &Request<'_>, reply: &mut Reply<'_>) -> Next {
-        self.api().respond(request, reply)
-    }
-
-    fn resume(&mut self, request: &Request<'_>, cursor: Cursor, reply: &mut Reply<'_>) -> Next {
-        self.api().resume(request, cursor, reply)
+    fn respond(
+        &mut self,
+        request: &Request<'_>,
+        cursor: Option<Cursor>,
+        reply: &mut Reply<'_>,
+    ) -> Next {
+        self.api().respond(request, cursor, reply)
     }
 
     fn abandon(&mut self, request: &Request<'_>, cursor: Cursor) {
@@ -239,8 +240,7 @@ impl Cluster {
     }
 
     fn run_messages(&mut self, at: usize) {
-        self.messages[at]
-            .run(&self.nodes[at], &midge::council::Now { mono: self.now, window: None });
+        self.messages[at].run(&self.nodes[at], &Now { mono: self.now, window: None });
     }
 
     /// A server with a cluster whose nodes know each other.
@@ -299,18 +299,4 @@ fn json(answer: &Answer) -> Value {
     assert_eq!(answer.header("Content-Type"), Some("application/json"));
     assert!(answer.text().ends_with('\n'));
     serde_json::from_str(answer.text()).unwrap()
-}
-
-/// The member with the longest address and the greatest numbers.
-fn largest() -> Member<'static> {
-    Member {
-        address: Address::v6([0xfd; 16], u16::MAX),
-        state: State::Suspect,
-        incarnation: Incarnation { epoch: (1 << 42) - 1, refutation: u32::MAX },
-        id: u64::MAX,
-        name: "",
-        tags: "",
-        rtt_us: u32::MAX,
-        own: false,
-    }
 }

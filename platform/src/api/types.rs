@@ -1,12 +1,10 @@
 //! The answers of the API, field for field as `docs/openapi.json` describes them.
 //!
 //! The agent writes these types, and the command line reads them with [`json::read`](crate::sys::json::read). Reading
-//! costs bytes, so a field that no command needs has `skip_deserializing`, and is read as its default. Fields with
-//! `skip` are only for the plain text, which `Display` writes.
+//! costs bytes, so a field that no command needs has `skip_deserializing`, and is read as its default.
 //!
-//! A long list is written item by item: its answer is a head, such as [`Voters`], and one more field with the items.
+//! A long list is written item by item: its answer is a head, such as [`Voters`], whose last field gets the items.
 //! Numbers are below 2^53, because many parsers round greater ones.
-#![allow(dead_code)]
 
 use core::fmt::{self, Display};
 
@@ -14,23 +12,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::sys::json::{Id, Tags, Text, Texts};
 
-/// Any error. It is also the line of a broadcast for a member that has not answered, and the last line of a held lock.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Error<'a> {
-    #[serde(borrow)]
-    pub(crate) error: Text<'a>,
-    /// As [`StatusCode::code`](crate::http::StatusCode::code) gives it.
-    pub(crate) code: &'a str,
-    #[serde(skip_deserializing, skip_serializing_if = "Text::is_null")]
-    pub(crate) addr: Text<'a>,
-    #[serde(skip_deserializing, skip_serializing_if = "Text::is_null")]
-    pub(crate) name: Text<'a>,
-}
+pub(crate) use crate::http::Error;
 
-impl Display for Error<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.error.fmt(f)
-    }
+/// For numbers that are `null` while they are not known.
+pub(super) fn unless_zero(number: u64) -> Option<u64> {
+    (number != 0).then_some(number)
 }
 
 /// Whether a leader certainly leads.
@@ -135,9 +121,6 @@ pub(crate) struct Status<'a> {
     pub(crate) seeds: Texts<'a>,
     #[serde(skip_deserializing)]
     pub(crate) uptime_ms: u64,
-    /// Who leads, or why nobody does.
-    #[serde(skip)]
-    pub(crate) summary: Text<'a>,
 }
 
 #[derive(Default, Serialize)]
@@ -175,7 +158,8 @@ pub(crate) struct Council<'a> {
     pub(crate) other_council: Text<'a>,
 }
 
-/// `GET /v1/clock`, and without `reading` a part of [`Status`]. Nanoseconds may need 64 bits, so they are strings.
+/// A part of [`Status`], and with the fields of [`Reading`], `GET /v1/clock`.
+/// Nanoseconds may need 64 bits, so they are strings.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Clock<'a> {
     #[serde(skip_deserializing)]
@@ -187,6 +171,23 @@ pub(crate) struct Clock<'a> {
     pub(crate) bound_ns: Text<'a>,
     #[serde(skip_deserializing)]
     pub(crate) trouble: Text<'a>,
+    /// Only an agent has this field and the next one.
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub(crate) leases: Option<&'a str>,
+    #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
+    pub(crate) max_drift_ppm: Option<u64>,
+}
+
+#[derive(Default, Serialize)]
+pub(super) struct Reading<'a> {
+    pub(super) earliest: Text<'a>,
+    pub(super) latest: Text<'a>,
+    pub(super) earliest_unix_ns: Text<'a>,
+    pub(super) latest_unix_ns: Text<'a>,
+    pub(super) width_ns: Text<'a>,
+    pub(super) age_ns: Text<'a>,
+    pub(super) layout: u64,
+    pub(super) disruption_marker: Text<'a>,
 }
 
 /// `GET /v1/config` and `POST /v1/config`
@@ -243,4 +244,193 @@ impl Display for HeldLock<'_> {
              left         {left_ms} ms"
         )
     }
+}
+
+/// `DELETE /v1/locks/NAME`
+#[derive(Serialize)]
+pub(super) struct ReleasedLock<'a> {
+    pub(super) name: Text<'a>,
+    pub(super) token: u64,
+    pub(super) released: bool,
+}
+
+/// `GET /v1/locks`: the items are [`Lock`], and [`LocksEnd`] follows them.
+#[derive(Serialize)]
+pub(super) struct Locks<'a> {
+    pub(super) leader: Text<'a>,
+    pub(super) locks: Texts<'a>,
+}
+
+/// `U` is an array of [`LockUser`].
+#[derive(Serialize)]
+pub(super) struct Lock<'a, U> {
+    pub(super) name: Text<'a>,
+    pub(super) slots: u64,
+    pub(super) held: u64,
+    pub(super) queued: u64,
+    pub(super) holders: U,
+    pub(super) waiting: U,
+}
+
+#[derive(Serialize)]
+pub(super) struct LockUser<'a> {
+    pub(super) address: Text<'a>,
+    pub(super) name: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) token: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) held_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) waited_ms: Option<u64>,
+}
+
+#[derive(Serialize)]
+pub(super) struct LocksEnd {
+    pub(super) complete: bool,
+}
+
+/// `GET /v1/members`: an item has the fields of [`MemberFields`](crate::services::events::MemberFields) and of
+/// [`MemberRole`].
+#[derive(Serialize)]
+pub(super) struct Members<'a> {
+    pub(super) members: Texts<'a>,
+}
+
+#[derive(Serialize)]
+pub(super) struct MemberRole {
+    pub(super) voter: bool,
+    pub(super) leader: bool,
+    pub(super) rtt_us: Option<u64>,
+    #[serde(rename = "self")]
+    pub(super) is_self: bool,
+}
+
+/// `GET /v1/voters`: the items are [`Voter`].
+#[derive(Serialize)]
+pub(super) struct Voters<'a> {
+    pub(super) cluster: Id,
+    pub(super) generation: u64,
+    pub(super) term: u64,
+    pub(super) accepted: Text<'a>,
+    pub(super) fault_tolerant: bool,
+    pub(super) voters: Texts<'a>,
+}
+
+/// `GET /v1/recover`: the items are [`Voter`].
+#[derive(Serialize)]
+pub(super) struct RecoveryPlan<'a> {
+    pub(super) possible: bool,
+    pub(super) trouble: Text<'a>,
+    pub(super) accepted: Text<'a>,
+    pub(super) voters: Texts<'a>,
+}
+
+#[derive(Serialize)]
+pub(super) struct Voter<'a> {
+    pub(super) name: Text<'a>,
+    pub(super) addr: Text<'a>,
+    pub(super) id: Id,
+    pub(super) state: Text<'a>,
+    pub(super) leader: bool,
+    #[serde(rename = "self")]
+    pub(super) is_self: bool,
+    pub(super) there: bool,
+    pub(super) answered_ms_ago: Option<u64>,
+    pub(super) accepted: Text<'a>,
+}
+
+/// `POST /v1/recover`
+#[derive(Serialize)]
+pub(super) struct Recovering {
+    pub(super) recovering: bool,
+}
+
+/// `POST /v1/transfer`
+#[derive(Serialize)]
+pub(super) struct Transfer<'a> {
+    pub(super) transferring: bool,
+    pub(super) from: Text<'a>,
+}
+
+/// A line of `POST /v1/broadcast`
+#[derive(Serialize)]
+pub(super) struct MemberAnswer<'a> {
+    pub(super) addr: Text<'a>,
+    pub(super) name: Text<'a>,
+    #[serde(skip_serializing_if = "Text::is_null")]
+    pub(super) answer: Text<'a>,
+    #[serde(skip_serializing_if = "Text::is_null")]
+    pub(super) answer_base64: Text<'a>,
+}
+
+/// `POST /v1/inbox/ID`
+#[derive(Serialize)]
+pub(super) struct Answered<'a> {
+    pub(super) id: u64,
+    pub(super) result: &'a str,
+}
+
+/// A line of `GET /v1/keys`
+#[derive(Serialize)]
+pub(super) struct MemberKeys<'a> {
+    pub(super) name: Text<'a>,
+    pub(super) addr: Text<'a>,
+    pub(super) sealing: Text<'a>,
+    pub(super) keys: Texts<'a>,
+    pub(super) version: Option<u64>,
+    pub(super) error: Text<'a>,
+}
+
+/// `POST /v1/keys`: the items are addresses.
+#[derive(Serialize)]
+pub(super) struct KeyChange<'a> {
+    pub(super) key: Text<'a>,
+    pub(super) version: u64,
+    pub(super) stored: u64,
+    pub(super) unconfirmed: Texts<'a>,
+    pub(super) away: Texts<'a>,
+}
+
+/// `POST /v1/join`
+#[derive(Serialize)]
+pub(super) struct Joining<'a> {
+    pub(super) seed: Text<'a>,
+    pub(super) joined: bool,
+}
+
+/// `POST /v1/leave`. With `wait=1`, the fields of [`Left`] follow.
+#[derive(Serialize)]
+pub(super) struct Leaving {
+    pub(super) leaving: bool,
+}
+
+#[derive(Serialize)]
+pub(super) struct Left {
+    pub(super) kept_vote: bool,
+    pub(super) kept_claim: bool,
+}
+
+/// `POST /v1/forget`
+#[derive(Serialize)]
+pub(super) struct Forgotten<'a> {
+    pub(super) forgotten: Text<'a>,
+}
+
+/// `GET /v1/tags` and `POST /v1/tags`
+#[derive(Serialize)]
+pub(super) struct OwnTags<'a> {
+    pub(super) tags: Tags<'a>,
+    pub(super) trouble: Text<'a>,
+}
+
+/// `POST /v1/log`
+#[derive(Serialize)]
+pub(super) struct LogLevel<'a> {
+    pub(super) level: &'a str,
+}
+
+/// The last field of `GET /v1/stats`
+#[derive(Serialize)]
+pub(super) struct Rejects<T> {
+    pub(super) rejects: T,
 }

@@ -6,10 +6,11 @@ use core::mem;
 use super::Failure;
 use super::client::{Client, repeat};
 use super::options::Options;
-use crate::api::TrueTime;
 use crate::api::types::Clock;
-use crate::clock::VM_CLOCK_PATH;
-use crate::http::{PAGE_BYTES, TextBuffer};
+use crate::api::write_clock;
+use crate::clock::{TrueTime, VM_CLOCK_PATH};
+use crate::http::PAGE_BYTES;
+use crate::sys::buffer::TextBuffer;
 use crate::sys::json;
 
 /// The longest path of a segment, in bytes. The path has to fit into an event, and into one buffer of an HTTP answer.
@@ -46,7 +47,7 @@ pub(super) fn clock(options: &Options) -> Result<(), Failure> {
         } else if time.read() {
             let mut space = [0; PAGE_BYTES];
             let mut text = TextBuffer::new(&mut space);
-            time.write_all(&mut text, in_json);
+            write_clock(&time, &mut text, in_json);
             sink(text.written())?;
             time.window().is_some()
         } else {

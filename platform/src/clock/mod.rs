@@ -10,6 +10,7 @@ mod marker;
 mod page;
 #[cfg(test)]
 pub(crate) mod tests;
+pub(crate) mod true_time;
 
 use core::fmt;
 
@@ -21,6 +22,7 @@ use crate::sys::os::Reason;
 use disruptions::Markers;
 use marker::Marker;
 use page::{Kind, Page};
+pub use true_time::TrueTime;
 
 /// The segments of the daemon, the most precise first.
 pub const SEGMENT_PATHS: &[&str] =

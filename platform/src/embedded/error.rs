@@ -125,7 +125,7 @@ impl From<Refusal> for TagError {
         match refusal {
             Refusal::Held => Self::Held,
             Refusal::NoStateDir => Self::NoStateDir,
-            Refusal::Node(_) | Refusal::Lasting | Refusal::TooManyHolders => Self::Invalid,
+            Refusal::Node(_) | Refusal::Lasting => Self::Invalid,
         }
     }
 }

@@ -6,7 +6,7 @@ use midge::State;
 use midge::config::tag;
 use midge::limits::TAGS_BYTES;
 
-use crate::api::events::{EventRecord, Events};
+use crate::services::events::{EventRecord, Events};
 
 /// A member of the cluster, as this node knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]

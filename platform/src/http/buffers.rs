@@ -6,8 +6,9 @@
 use heapless::Vec;
 
 use super::connection::Connection;
+use super::reply::Output;
 use super::slots::{Deadlines, Slots};
-use super::{BODY_BYTES, HEAD_BYTES, PAGE_BYTES, SLOTS, chunks};
+use super::{BODY_BYTES, HEAD_BYTES, SLOTS, chunks};
 
 pub(super) const INPUT_BYTES: usize = HEAD_BYTES + BODY_BYTES + chunks::LINE_BYTES;
 
@@ -20,12 +21,12 @@ const BLOCK_BYTES: usize = 256;
 pub(super) const SHARE: usize = 2;
 
 /// The most blocks that one connection can keep.
-const MOST: usize = INPUT_BYTES.div_ceil(BLOCK_BYTES) + PAGE_BYTES / BLOCK_BYTES;
+const MOST: usize = INPUT_BYTES.div_ceil(BLOCK_BYTES) + size_of::<Output>().div_ceil(BLOCK_BYTES);
 
 /// Tests have few slots, and nearly as many blocks as an agent.
 const SHARED: usize = if cfg!(test) { 4_096 } else { SHARE * SLOTS };
 
-/// All connections with their bytes, 1.7 MiB. [`EMPTY`](Self::EMPTY) has only zero bytes, and Linux uses RAM for a
+/// All connections with their bytes, 1.9 MiB. [`EMPTY`](Self::EMPTY) has only zero bytes, and Linux uses RAM for a
 /// memory page of zeros only after the server has written to it. In this order, a few connections touch few pages.
 #[derive(Debug)]
 #[repr(C, align(4096))]
@@ -50,8 +51,8 @@ pub struct Buffers {
 #[derive(Debug)]
 #[repr(C)]
 pub(super) struct Buffer {
-    pub(super) output: [u8; PAGE_BYTES],
     pub(super) input: [u8; INPUT_BYTES],
+    pub(super) output: Output,
 }
 
 impl Buffers {

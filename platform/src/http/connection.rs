@@ -8,19 +8,36 @@ use core::fmt;
 use midge::Instant;
 use nix::errno::Errno;
 
-use super::app::App;
+use super::app::{App, Cursor, Next, Topic};
 use super::buffers::{Blocks, Buffer, Chain};
 use super::incoming::{Incoming, Received};
-use super::next::{Cursor, Next, Topic};
 use super::outgoing::Outgoing;
-use super::reply::{self, Client, StatusCode, Written};
-use super::request::{Head, Request};
+use super::reply::{Client, Output, Reply, StatusCode};
+use super::request::{Head, NO_HEADERS, Request};
 use super::slots::Slot;
-use super::stats::Stats;
 use super::transport::{Step, Transport};
-use super::{CLOSING_TIME, FIRST_BYTE_TIME, NO_PLACE, PAGE_BYTES, REQUEST_TIME};
+use super::{CLOSING_TIME, FIRST_BYTE_TIME, NO_PLACE, REQUEST_TIME};
 use crate::sys::poll::{Event, Poll, Token};
 use crate::sys::socket::Socket;
+
+/// Counters since the start of the server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Stats {
+    /// Accepted connections.
+    pub connections: u64,
+    /// Requests that reached the application.
+    pub requests: u64,
+    /// Requests that were malformed, too large or not supported.
+    pub refused: u64,
+    /// Connections that the server closed because the client took too long to send a request or to read an answer.
+    pub timeouts: u64,
+    /// Connections and requests that got the error `busy`: the server or the application could not take one more.
+    pub busy: u64,
+    /// Connections that were closed to make room for others.
+    pub evicted: u64,
+    /// Connections that could not be accepted.
+    pub accept_errors: u64,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
@@ -217,8 +234,10 @@ impl Connection {
             Phase::SendPage => self.outgoing.cursor_for_abandon(),
             Phase::Receive | Phase::SendContinue | Phase::Drain => None,
         };
+        let mut headers = NO_HEADERS;
         if let Some(cursor) = cursor
-            && let Some(request) = self.incoming.current_request(&buffer.input, self.listener)
+            && let Some(request) =
+                self.incoming.current_request(&buffer.input, &mut headers, self.listener)
         {
             app.abandon(&request, cursor);
         }
@@ -263,7 +282,8 @@ impl Connection {
     fn receive<A: App>(&mut self, buffer: &mut Buffer, turn: &mut Turn<'_, A>) -> Step {
         let Buffer { input, output } = buffer;
         if self.incoming.may_be_complete() {
-            match self.incoming.find_request(input, self.listener, turn.app) {
+            let mut headers = NO_HEADERS;
+            match self.incoming.find_request(input, &mut headers, self.listener, turn.app) {
                 Received::Request(head) => return self.respond(&head, output, turn),
                 Received::Incomplete => {}
                 Received::AwaitsContinue => {
@@ -307,7 +327,7 @@ impl Connection {
 
     fn refuse_request(
         &mut self,
-        output: &mut [u8; PAGE_BYTES],
+        output: &mut Output,
         status: StatusCode,
         why: &dyn fmt::Display,
         stats: &mut Stats,
@@ -319,17 +339,14 @@ impl Connection {
     fn respond<A: App>(
         &mut self,
         head: &Head<'_>,
-        output: &mut [u8; PAGE_BYTES],
+        output: &mut Output,
         turn: &mut Turn<'_, A>,
     ) -> Step {
         let head_only = head.request.head_only;
         let client = Client { speaks_http_1_0: head.speaks_http_1_0, head_only, close: head.close };
         self.outgoing.begin_answer(client);
         turn.stats.requests += 1;
-        let (written, next) = reply::compose(output, turn.may_wait, turn.slot, |reply| {
-            turn.app.respond(&head.request, reply)
-        });
-        self.handle_page(output, &head.request, &written, None, next, turn)
+        self.answer(output, &head.request, None, turn)
     }
 
     /// Lets the application write a page, from this cursor or from the beginning of the answer.
@@ -341,33 +358,28 @@ impl Connection {
     ) -> Step {
         self.is_woken = false;
         let Buffer { input, output } = buffer;
-        let Some(request) = self.incoming.current_request(input, self.listener) else {
+        let mut headers = NO_HEADERS;
+        let Some(request) = self.incoming.current_request(input, &mut headers, self.listener)
+        else {
             return Step::Close;
         };
-        let (written, next) =
-            reply::compose(output, turn.may_wait, turn.slot, |reply| match from {
-                Some(cursor) => turn.app.resume(&request, cursor, reply),
-                None => turn.app.respond(&request, reply),
-            });
-        self.handle_page(output, &request, &written, from, next, turn)
+        self.answer(output, &request, from, turn)
     }
 
-    /// Begins to send what the application has written, or waits if it has written nothing.
-    fn handle_page<A: App>(
+    /// Lets the application write a page, and begins to send it. Waits if the application has written nothing.
+    fn answer<A: App>(
         &mut self,
-        output: &mut [u8; PAGE_BYTES],
+        output: &mut Output,
         request: &Request<'_>,
-        written: &Written,
         from: Option<Cursor>,
-        next: Next,
         turn: &mut Turn<'_, A>,
     ) -> Step {
-        if next == Next::Lost {
-            return Step::Close;
-        }
-        turn.stats.busy += u64::from(written.is_busy());
+        let mut reply = Reply::new(output, turn.may_wait, turn.slot);
+        let next = turn.app.respond(request, from, &mut reply);
+        let written = reply.finish();
+        turn.stats.busy += u64::from(written.status == Some(StatusCode::Busy));
         // The answer to a `HEAD` request has only one page.
-        let is_last = self.incoming.is_head_only() && written.begins();
+        let is_last = self.incoming.is_head_only() && written.status.is_some();
         if let Next::Wait(cursor, until) = next
             && !is_last
         {
@@ -383,13 +395,13 @@ impl Connection {
                 return self.fail(output, StatusCode::Busy, &NO_PLACE);
             }
             (self.topic, self.has_place) = (Some(written.topic), turn.may_wait);
-            if !written.begins() && written.is_empty() {
+            if written.status.is_none() && written.len == 0 {
                 self.phase = Phase::Wait(cursor);
                 self.deadline = until;
                 return Step::Block;
             }
         }
-        if !self.outgoing.set_page(output, written, from, next) {
+        if !self.outgoing.set_page(output, &written, from, next) {
             debug_assert!(false, "the application breaks the contract of Next");
             return Step::Close;
         }
@@ -415,12 +427,7 @@ impl Connection {
     }
 
     /// Sends an error, after which the connection ends.
-    fn fail(
-        &mut self,
-        output: &mut [u8; PAGE_BYTES],
-        status: StatusCode,
-        why: &dyn fmt::Display,
-    ) -> Step {
+    fn fail(&mut self, output: &mut Output, status: StatusCode, why: &dyn fmt::Display) -> Step {
         self.outgoing.set_error(output, self.incoming.is_head_only(), status, why);
         self.phase = Phase::SendPage;
         Step::Continue
@@ -440,7 +447,6 @@ impl Connection {
                 self.finish_request(turn.now);
                 Step::Continue
             }
-            Next::Lost => Step::Close,
         }
     }
 

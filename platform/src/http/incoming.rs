@@ -5,7 +5,7 @@ use super::app::App;
 use super::buffers::{INPUT_BYTES, USUAL_INPUT_BYTES};
 use super::chunks::{BadBody, Chunks};
 use super::reply::StatusCode;
-use super::request::{self, Found, Head, Request, Scan};
+use super::request::{self, Found, Head, Headers, Request, Scan};
 
 /// The unanswered input of a connection. The bytes themselves are in the buffer.
 #[derive(Debug)]
@@ -101,12 +101,13 @@ impl Incoming {
         self.end += bytes;
     }
 
-    pub(super) fn find_request<'i>(
+    pub(super) fn find_request<'i, 'h>(
         &mut self,
         buffer: &'i mut [u8; INPUT_BYTES],
+        headers: &'h mut Headers<'i>,
         listener: usize,
         app: &impl App,
-    ) -> Received<'i> {
+    ) -> Received<'h> {
         let input = &mut buffer[self.start..self.end];
         if self.head_bytes == 0 {
             self.head_only = input.trim_ascii_start().starts_with(b"HEAD ");
@@ -120,7 +121,7 @@ impl Incoming {
             }
         }
         let (head, received) = input.split_at_mut(self.head_bytes);
-        let mut head = match request::parse(head) {
+        let mut head = match request::parse(head, headers) {
             Ok(head) => head,
             Err((status, why)) => return Received::Refused(status, why),
         };
@@ -169,13 +170,14 @@ impl Incoming {
 
     /// Returns the request that is being answered. To save memory, the connection does not store the parsed request,
     /// but parses it again for each [page](super::PAGE_BYTES) of the answer.
-    pub(super) fn current_request<'i>(
+    pub(super) fn current_request<'i, 'h>(
         &self,
         buffer: &'i [u8; INPUT_BYTES],
+        headers: &'h mut Headers<'i>,
         listener: usize,
-    ) -> Option<Request<'i>> {
+    ) -> Option<Request<'h>> {
         let (head, body) = buffer[self.start..][..self.request_bytes].split_at(self.head_bytes);
-        let mut request = request::parse(head).ok()?.request;
+        let mut request = request::parse(head, headers).ok()?.request;
         request.listener = listener;
         request.body = body;
         Some(request)

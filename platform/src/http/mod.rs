@@ -3,56 +3,34 @@
 //! The server reads requests (RFC 9112), asks an [`App`] for the answers, and sends them. It never blocks, allocates
 //! nothing after [`Server::new`], and knows nothing of the agent.
 //!
-//! From the socket to the application and back:
+//! `server` gives each `connection` its turns. `incoming` finds a request in the input, `request` parses it, the [`App`]
+//! writes a [`Reply`], and `outgoing` sends it.
 //!
-//! - [`listener`]: where connections come from; [`bind`]: the Unix socket
-//! - [`server`]: gives the connections their turns; [`slots`]: finds those that need one
-//! - [`connection`]: one connection, with its [`transport`] and its [`buffers`]
-//! - [`incoming`]: finds a request in the input; [`request`]: parses it; [`chunks`]: decodes its body
-//! - [`app`]: what the server asks the application; [`next`]: what the application returns with each page
-//! - [`reply`]: the head and the framing of an answer; [`outgoing`]: sends it
-//! - [`text_buffer`]: a text of limited length; [`json`], [`template`]: write into it
-//! - [`Stats`]: the counters
-//!
-//! An answer consists of pages of up to 4 KiB. With each page, the application returns [`Next`], which says what
-//! follows.
+//! An answer consists of pages. With each one, the application returns [`Next`], which says what follows.
 //!
 //! A page may say that this node leads. If the process is paused before it sends the page, this may no longer be true.
 //! So the application can give the page a [`Basis`], which stands for this fact. Right before the server sends the
 //! page, it asks the application whether the fact is still true.
-
-pub mod bind;
-pub mod json;
-pub mod listener;
-pub mod reply;
-pub mod request;
-pub mod server;
-pub mod template;
-pub mod text_buffer;
 
 mod app;
 mod buffers;
 mod chunks;
 mod connection;
 mod incoming;
-mod next;
 mod outgoing;
+mod reply;
+mod request;
+mod server;
 mod slots;
-mod stats;
 mod transport;
 
-pub use app::App;
-pub use bind::{Access, BindError, UnixSocket, bind_unix};
+pub use app::{App, Basis, Cursor, Next, Topic};
 pub use buffers::Buffers;
-pub use listener::Listener;
-pub use next::{Basis, Cursor, Next, Topic};
+pub use connection::Stats;
+pub(crate) use reply::Error;
 pub use reply::{ContentType, Reply, StatusCode};
-pub use request::{ArgumentError, Request, Verb};
-pub use server::Server;
-pub use slots::{Slot, Slots};
-pub use stats::Stats;
-pub use template::{Values, fill, fill_form, none, show};
-pub use text_buffer::TextBuffer;
+pub use request::{Request, Verb, percent_decode};
+pub use server::{Listener, Server};
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -66,7 +44,7 @@ pub const HEADERS: usize = 24;
 /// The longest body of a request, in bytes. An application may allow less.
 pub const BODY_BYTES: usize = 16_384;
 
-/// The largest size of one page of an answer, in bytes. This includes its framing.
+/// A page of a list is full at this many bytes. Its last item may go beyond that.
 pub const PAGE_BYTES: usize = 4096;
 
 /// The most local connections. If one more client connects, the server closes one that has no place to wait. This limit

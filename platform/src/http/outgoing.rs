@@ -3,10 +3,8 @@
 use core::fmt;
 use core::ops::Range;
 
-use super::PAGE_BYTES;
-use super::app::App;
-use super::next::{Basis, Cursor, Next};
-use super::reply::{self, Client, ContentType, Framing, StatusCode, Written};
+use super::app::{App, Basis, Cursor, Next};
+use super::reply::{self, Client, ContentType, Framing, Output, Reply, StatusCode, Written};
 use super::slots::Slot;
 use super::transport::{Step, Transport};
 
@@ -19,7 +17,7 @@ pub(super) struct Outgoing {
     start: usize,
     end: usize,
     is_partly_sent: bool,
-    /// The cursor from which [`App::resume`] wrote this page; `None` if [`App::respond`] wrote it.
+    /// The cursor from which the application wrote this page; `None` for the first one.
     written_from: Option<Cursor>,
     /// The fact that this page relies on, for example that this node leads.
     basis: Option<Basis>,
@@ -53,17 +51,18 @@ impl Outgoing {
     /// the page is too long, or a page after the first one is empty although more follow.
     pub(super) fn set_page(
         &mut self,
-        buffer: &mut [u8; PAGE_BYTES],
+        buffer: &mut Output,
         written: &Written,
         written_from: Option<Cursor>,
         next: Next,
     ) -> bool {
-        let is_stuck = written.is_empty() && !written.begins() && next != Next::Done;
-        let lacks_head = !self.has_head && !written.begins();
-        if is_stuck || lacks_head || written.is_overfull() {
+        let begins = written.status.is_some();
+        let is_stuck = written.len == 0 && !begins && next != Next::Done;
+        let lacks_head = !self.has_head && !begins;
+        if is_stuck || lacks_head || written.is_overfull {
             return false;
         }
-        if written.begins() {
+        if begins {
             self.framing = match next {
                 Next::Done => Framing::Sized,
                 _ if self.client.speaks_http_1_0 => Framing::UntilClose,
@@ -85,22 +84,22 @@ impl Outgoing {
     /// because the server may not know where the next request begins.
     pub(super) fn set_error(
         &mut self,
-        buffer: &mut [u8; PAGE_BYTES],
+        buffer: &mut Output,
         head_only: bool,
         status: StatusCode,
         why: &dyn fmt::Display,
     ) {
         self.client = Client { speaks_http_1_0: false, head_only, close: true };
-        let (written, ()) = reply::compose(buffer, false, Slot(0), |reply| {
-            reply.error(status, ContentType::Json, why)
-        });
+        let mut reply = Reply::new(buffer, false, Slot(0));
+        reply.error(status, ContentType::Json, why);
+        let written = reply.finish();
         (self.start, self.end) = reply::frame(buffer, &written, Framing::Sized, self.client, true);
         self.next = Next::Done;
         (self.basis, self.if_unsent) = (None, None);
     }
 
     /// Invites the client to send the body of its request.
-    pub(super) fn set_continue(&mut self, buffer: &mut [u8; PAGE_BYTES]) {
+    pub(super) fn set_continue(&mut self, buffer: &mut Output) {
         let text = b"HTTP/1.1 100 Continue\r\n\r\n";
         buffer[..text.len()].copy_from_slice(text);
         (self.start, self.end) = (0, text.len());
@@ -120,7 +119,7 @@ impl Outgoing {
     }
 
     /// Sends as much of the page as the socket takes.
-    pub(super) fn send(&mut self, buffer: &[u8; PAGE_BYTES], transport: &mut Transport) -> Step {
+    pub(super) fn send(&mut self, buffer: &Output, transport: &mut Transport) -> Step {
         match transport.write(&buffer[self.start..self.end]) {
             Ok(bytes) => {
                 self.start += bytes;
@@ -151,7 +150,6 @@ impl Outgoing {
     pub(super) fn cursor_for_abandon(&self) -> Option<Cursor> {
         match self.next {
             Next::More(cursor) | Next::Wait(cursor, _) => Some(cursor),
-            Next::Lost => None,
             Next::Done if self.is_sent() => None,
             Next::Done => self.if_unsent,
         }

@@ -2,11 +2,13 @@
 
 use core::fmt;
 
-use super::PAGE_BYTES;
-use super::next::{Basis, Cursor, Topic};
+use serde::{Deserialize, Serialize};
+
+use super::app::{Basis, Cursor, Topic};
 use super::slots::Slot;
-use super::template::{Values, fill_form, show};
-use super::text_buffer::TextBuffer;
+use super::{BODY_BYTES, PAGE_BYTES};
+use crate::sys::buffer::TextBuffer;
+use crate::sys::json::Text;
 
 /// The status of an answer: its number and its [code](Self::code).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +76,7 @@ pub enum StatusCode {
 
 impl StatusCode {
     /// The number and the reason phrase.
-    pub const fn line(self) -> &'static str {
+    const fn line(self) -> &'static str {
         match self {
             Self::Ok => "200 OK",
             Self::Accepted => "202 Accepted",
@@ -105,7 +107,7 @@ impl StatusCode {
     }
 
     /// The value of the field `code` in an error.
-    pub const fn code(self) -> &'static str {
+    pub(crate) const fn code(self) -> &'static str {
         match self {
             Self::Ok | Self::Accepted | Self::NoContent => "ok",
             Self::Forbidden => "forbidden",
@@ -150,6 +152,8 @@ pub enum ContentType {
     Metrics,
     /// `text/html` in UTF-8, compressed by gzip
     Html,
+    /// `application/octet-stream`
+    Bytes,
 }
 
 impl ContentType {
@@ -161,144 +165,147 @@ impl ContentType {
             Self::Events => "text/event-stream",
             Self::Metrics => "text/plain; version=0.0.4; charset=utf-8",
             Self::Html => "text/html; charset=utf-8\r\nContent-Encoding: gzip",
+            Self::Bytes => "application/octet-stream",
         }
     }
 }
 
-/// The application's part of the head of an answer.
-#[derive(Clone, Copy, Debug)]
-struct Start {
-    status: StatusCode,
-    /// `None` if the application has written the header `Content-Type` itself.
-    content: Option<ContentType>,
-    /// The value of the header `Allow`.
-    allow: Option<&'static str>,
-    /// The length of the headers that the application has written into the page; 0 = none.
-    head_bytes: usize,
+/// Any error. It is also the line of a broadcast for a member that has not answered, and the last line of a held lock.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Error<'a> {
+    #[serde(borrow)]
+    pub(crate) error: Text<'a>,
+    /// As [`StatusCode::code`] gives it.
+    pub(crate) code: &'a str,
+    #[serde(skip_deserializing, skip_serializing_if = "Text::is_null")]
+    pub(crate) addr: Text<'a>,
+    #[serde(skip_deserializing, skip_serializing_if = "Text::is_null")]
+    pub(crate) name: Text<'a>,
 }
+
+impl<'a> Error<'a> {
+    pub(crate) fn new(status: StatusCode, why: &'a dyn fmt::Display) -> Self {
+        Self { error: Text::Of(why), code: status.code(), addr: Text::Null, name: Text::Null }
+    }
+}
+
+impl fmt::Display for Error<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.error.fmt(f)
+    }
+}
+
+/// The space before the body, for the head of an answer and the first line of a chunk.
+const BEFORE: usize = 512;
+/// The space after the body, for the end of a chunk and the last chunk.
+const BEHIND: usize = 7;
+
+/// The longest page. It is full at [`PAGE_BYTES`], and then still has room for the longest item: a message in which JSON
+/// needs six bytes for each one.
+pub(super) const BODY_ROOM: usize = PAGE_BYTES + 6 * BODY_BYTES + 1_024;
+
+/// A page with its head and its framing.
+pub(super) type Output = [u8; BEFORE + BODY_ROOM + BEHIND];
 
 /// One page of an answer.
 #[derive(Debug)]
 pub struct Reply<'a> {
+    head: TextBuffer<'a>,
     page: TextBuffer<'a>,
-    start: Option<Start>,
-    basis: Option<Basis>,
-    /// If this is the last page, and the client does not get it, [`App::abandon`](super::App::abandon) gets this
-    /// cursor.
-    if_unsent: Option<Cursor>,
+    written: Written,
     may_wait: bool,
     slot: Slot,
-    topic: Topic,
+}
+
+/// What the application has said about a page. Its text is in the output.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Written {
+    /// `None` unless this is the first page.
+    pub(super) status: Option<StatusCode>,
+    pub(super) basis: Option<Basis>,
+    pub(super) if_unsent: Option<Cursor>,
+    pub(super) topic: Topic,
+    head_len: usize,
+    pub(super) len: usize,
+    pub(super) is_overfull: bool,
 }
 
 impl<'a> Reply<'a> {
     #[inline(never)]
-    fn new(output: &'a mut [u8; PAGE_BYTES], may_wait: bool, slot: Slot) -> Self {
-        let page = TextBuffer::new(&mut output[BEFORE..PAGE_BYTES - BEHIND]);
-        Self {
-            page,
-            start: None,
+    pub(super) fn new(output: &'a mut Output, may_wait: bool, slot: Slot) -> Self {
+        let (head, page) = output[..BEFORE + BODY_ROOM].split_at_mut(BEFORE);
+        let written = Written {
+            status: None,
             basis: None,
             if_unsent: None,
-            may_wait,
-            slot,
             topic: Topic::Changes,
-        }
+            head_len: 0,
+            len: 0,
+            is_overfull: false,
+        };
+        Self { head: TextBuffer::new(head), page: TextBuffer::new(page), written, may_wait, slot }
     }
 
     #[inline(never)]
-    fn written(&self) -> Written {
-        Written {
-            topic: self.topic,
-            start: self.start,
-            basis: self.basis,
-            if_unsent: self.if_unsent,
-            len: self.page.len(),
-            overfull: self.page.is_overfull(),
-        }
+    pub(super) fn finish(&self) -> Written {
+        let (head_len, len) = (self.head.len(), self.page.len());
+        Written { head_len, len, is_overfull: self.page.is_overfull(), ..self.written }
     }
 
     /// Begins an answer, and returns its first page. For later pages, call [`page`](Self::page).
     #[inline(never)]
     pub fn begin(&mut self, status: StatusCode, content: ContentType) -> &mut TextBuffer<'a> {
-        self.start = Some(Start { status, content: Some(content), allow: None, head_bytes: 0 });
+        self.written.status = Some(status);
+        let (line, content) = (status.line(), content.name());
+        self.add_headers(format_args!("HTTP/1.1 {line}\r\nContent-Type: {content}\r\n"));
         &mut self.page
     }
 
-    /// Begins an answer with headers that the application writes itself. `lines` has to contain `Content-Type`, and
-    /// each line ends with CR LF. If the body does not fit into the rest of this page, it has to begin on the next one.
-    pub(crate) fn begin_with_head(
-        &mut self,
-        status: StatusCode,
-        lines: fmt::Arguments<'_>,
-    ) -> &mut TextBuffer<'a> {
-        self.page.display(&lines);
-        self.page.push(b"\r\n");
-        let head_bytes = self.page.len();
-        self.start = Some(Start { status, content: None, allow: None, head_bytes });
-        &mut self.page
+    /// Adds lines that end with CR LF to the head of an answer that has begun on this page.
+    pub(crate) fn add_headers(&mut self, lines: fmt::Arguments<'_>) {
+        self.head.display(&lines);
     }
 
-    /// The page to write. It has room for [`BODY_ROOM`] bytes.
+    /// The page to write. Go on with another one when it has [`PAGE_BYTES`].
     pub fn page(&mut self) -> &mut TextBuffer<'a> {
         &mut self.page
     }
 
     /// Answers with an error: a line of text, or `{"error": ..., "code": ...}`.
-    pub fn error(&mut self, status: StatusCode, content: ContentType, what: &dyn fmt::Display) {
-        let write = |page: &mut TextBuffer<'_>, _, in_json| show(page, in_json, what);
-        let values = Values { texts: &[status.code()], write: &write, ..Values::NONE };
-        let content = if content == ContentType::Text { content } else { ContentType::Json };
-        self.answer(status, content, "!a\n|{\"error\":!a,\"code\":$a}\n", &values);
-        self.page.hide_keys();
-    }
-
-    /// Fills in a template, and answers with the result. `templates` contains one template for text and one for JSON:
-    /// see [`fill_form`].
-    #[inline(never)]
-    pub fn answer(
-        &mut self,
-        status: StatusCode,
-        content: ContentType,
-        templates: &str,
-        values: &Values<'_>,
-    ) {
-        let in_json = content != ContentType::Text;
-        fill_form(self.begin(status, content), in_json, templates, values);
-    }
-
-    /// Answers 405, with the methods that the path has.
-    pub fn wrong_method(&mut self, content: ContentType, allow: &'static str) {
-        self.error(StatusCode::Method, content, &format_args!("use {allow} here"));
-        if let Some(start) = &mut self.start {
-            start.allow = Some(allow);
+    pub fn error(&mut self, status: StatusCode, content: ContentType, why: &dyn fmt::Display) {
+        let (page, error) = (self.begin(status, content), Error::new(status, why));
+        if content == ContentType::Text {
+            page.display(&error)
+        } else {
+            page.json(&error)
         }
+        page.push(b"\n");
     }
 
     /// Sets the fact that this page relies on, for example that this node leads. Only the first call for a page counts.
     pub fn set_basis(&mut self, basis: Basis) {
-        self.basis.get_or_insert(basis);
+        self.written.basis.get_or_insert(basis);
     }
 
     /// If this is the last page, and the client goes away before it has the whole page,
     /// [`App::abandon`](super::App::abandon) gets this cursor.
-    pub fn set_cursor_if_unsent(&mut self, cursor: Cursor) {
-        self.if_unsent = Some(cursor);
+    pub(crate) fn set_cursor_if_unsent(&mut self, cursor: Cursor) {
+        self.written.if_unsent = Some(cursor);
     }
 
     /// Says what the answer waits for after this page.
-    pub fn wait_for(&mut self, topic: Topic) {
-        self.topic = topic;
+    pub(crate) fn wait_for(&mut self, topic: Topic) {
+        self.written.topic = topic;
     }
 
     /// The slot of the client's connection.
-    pub fn slot(&self) -> Slot {
+    pub(crate) fn slot(&self) -> Slot {
         self.slot
     }
 
     /// Whether the answer may wait for long, because one of the [`WAITING`](super::WAITING) places is free for it.
     /// Check this before you start an action whose result may take long.
-    pub fn may_wait(&self) -> bool {
+    pub(crate) fn may_wait(&self) -> bool {
         self.may_wait
     }
 }
@@ -306,7 +313,7 @@ impl<'a> Reply<'a> {
 /// How the client finds the end of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Framing {
-    /// By `Content-Length`: the body fits into one page.
+    /// By `Content-Length`: the body is one page.
     Sized,
     /// By the last chunk (RFC 9112 section 7.1).
     Chunked,
@@ -317,132 +324,55 @@ pub(super) enum Framing {
 /// What the request says about the form of its answer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Client {
-    /// The client speaks HTTP/1.0.
     pub(super) speaks_http_1_0: bool,
     pub(super) head_only: bool,
     /// The connection ends after this answer.
     pub(super) close: bool,
 }
 
-/// The space before the body, for the head of an answer and the first line of a chunk.
-const BEFORE: usize = 256;
-/// The space after the body, for the end of a chunk and the last chunk.
-const BEHIND: usize = 7;
-/// The space for the body in one page, bytes.
-pub const BODY_ROOM: usize = PAGE_BYTES - BEFORE - BEHIND;
-
-/// A page that the application has written. Its text is in the output buffer.
-#[derive(Debug)]
-pub(super) struct Written {
-    start: Option<Start>,
-    pub(super) basis: Option<Basis>,
-    pub(super) if_unsent: Option<Cursor>,
-    pub(super) topic: Topic,
-    len: usize,
-    overfull: bool,
-}
-
-impl Written {
-    /// Whether this is the first page of an answer.
-    pub(super) fn begins(&self) -> bool {
-        self.start.is_some()
-    }
-
-    pub(super) fn is_busy(&self) -> bool {
-        self.start.as_ref().is_some_and(|start| start.status == StatusCode::Busy)
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.len == 0
-    }
-
-    pub(super) fn is_overfull(&self) -> bool {
-        self.overfull
-    }
-}
-
-pub(super) fn compose<T>(
-    output: &mut [u8; PAGE_BYTES],
-    may_wait: bool,
-    slot: Slot,
-    write: impl FnOnce(&mut Reply<'_>) -> T,
-) -> (Written, T) {
-    let mut reply = Reply::new(output, may_wait, slot);
-    let result = write(&mut reply);
-    (reply.written(), result)
-}
-
 /// Puts the head and the framing around a page. Returns the start and the end of the bytes to send.
 pub(super) fn frame(
-    output: &mut [u8; PAGE_BYTES],
+    output: &mut Output,
     written: &Written,
     framing: Framing,
     client: Client,
-    last: bool,
+    is_last: bool,
 ) -> (usize, usize) {
-    let mut space = [0; BEFORE];
-    let mut before = TextBuffer::new(&mut space);
-    let head_bytes = written.start.as_ref().map_or(0, |start| start.head_bytes);
-    let body_bytes = written.len - head_bytes;
-    if let Some(start) = &written.start {
-        head(&mut before, start, framing, client, body_bytes);
-        // If the application has written headers into the page, the empty line follows them there.
-        before.push(if head_bytes > 0 { b"" } else { b"\r\n" });
-    }
-    let mut end = BEFORE + head_bytes;
-    if !client.head_only {
-        end += body_bytes;
-        // If the application has written headers into this page, the chunks begin on the next page.
-        if framing == Framing::Chunked && head_bytes == 0 {
-            if body_bytes > 0 {
-                before.hex(body_bytes as u64, 3);
-                before.push(b"\r\n");
-            }
-            let behind: &[u8] = match (body_bytes > 0, last) {
-                (true, true) => b"\r\n0\r\n\r\n",
-                (true, false) => b"\r\n",
-                (false, true) => b"0\r\n\r\n",
-                (false, false) => b"",
-            };
-            output[end..end + behind.len()].copy_from_slice(behind);
-            end += behind.len();
+    let (before, body) = output.split_at_mut(BEFORE);
+    let mut head = TextBuffer::new(&mut before[written.head_len..]);
+    if let Some(status) = written.status {
+        match framing {
+            // RFC 9110 section 8.6.
+            _ if status == StatusCode::NoContent => {}
+            Framing::Sized => head.display(&format_args!("Content-Length: {}\r\n", written.len)),
+            Framing::Chunked => head.push(b"Transfer-Encoding: chunked\r\n"),
+            Framing::UntilClose => {}
         }
-    }
-    assert!(!before.is_overfull(), "the longest head fits");
-    let begin = BEFORE - before.len();
-    output[begin..BEFORE].copy_from_slice(before.written());
-    (begin, end)
-}
-
-fn head(page: &mut TextBuffer<'_>, start: &Start, framing: Framing, client: Client, len: usize) {
-    page.push(b"HTTP/1.1 ");
-    page.push(start.status.line().as_bytes());
-    if let Some(content) = start.content {
-        page.push(b"\r\nContent-Type: ");
-        page.push(content.name().as_bytes());
-    }
-    match framing {
-        // An answer 204 must not have `Content-Length` (RFC 9110 section 8.6).
-        _ if start.status == StatusCode::NoContent => {}
-        Framing::Sized => {
-            page.push(b"\r\nContent-Length: ");
-            page.number(len as u64);
+        if matches!(status, StatusCode::Busy | StatusCode::ReceiverBusy) {
+            head.push(b"Retry-After: 1\r\n");
         }
-        Framing::Chunked => page.push(b"\r\nTransfer-Encoding: chunked"),
-        Framing::UntilClose => {}
+        if client.close {
+            head.push(b"Connection: close\r\n");
+        } else if client.speaks_http_1_0 {
+            head.push(b"Connection: keep-alive\r\n");
+        }
+        // The answer may contain texts of other hosts. A browser must not take them for a web page or a script.
+        head.push(b"Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n\r\n");
     }
-    if let Some(allow) = start.allow {
-        page.push(b"\r\nAllow: ");
-        page.push(allow.as_bytes());
+    let mut len = if client.head_only { 0 } else { written.len };
+    if framing == Framing::Chunked && !client.head_only {
+        let mut behind = TextBuffer::new(&mut body[len..]);
+        if len > 0 {
+            head.display(&format_args!("{len:x}\r\n"));
+            behind.push(b"\r\n");
+        }
+        if is_last {
+            behind.push(b"0\r\n\r\n");
+        }
+        len += behind.len();
     }
-    if matches!(start.status, StatusCode::Busy | StatusCode::ReceiverBusy) {
-        page.push(b"\r\nRetry-After: 1");
-    }
-    if client.close {
-        page.push(b"\r\nConnection: close");
-    } else if client.speaks_http_1_0 {
-        page.push(b"\r\nConnection: keep-alive");
-    }
-    // The answer may contain texts of other hosts. A browser must not take them for a web page or a script.
-    page.push(b"\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n");
+    debug_assert!(!head.is_overfull(), "the longest head fits");
+    let head_len = written.head_len + head.len();
+    before.copy_within(..head_len, BEFORE - head_len);
+    (BEFORE - head_len, BEFORE + len)
 }

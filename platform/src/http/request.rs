@@ -1,11 +1,16 @@
-//! Parses requests (RFC 9112). This parser refuses what another parser could read differently, because attackers use
-//! such differences to smuggle requests. `docs/decisions/agent.md` says why midge has its own parser.
+//! Parses requests (RFC 9112). Beyond what `httparse` checks, this refuses what another parser could read differently,
+//! because attackers use such differences to smuggle requests.
 
-use core::fmt;
+use httparse::{Error, Header};
 
 use super::reply::StatusCode;
 use super::{HEAD_BYTES, HEADERS};
-use crate::sys::text::{cut, parse_number, parts, same_word, trim};
+use crate::sys::text::parse_number;
+
+/// Space for the headers of a request.
+pub(super) type Headers<'a> = [Header<'a>; HEADERS];
+
+pub(super) const NO_HEADERS: Headers<'static> = [httparse::EMPTY_HEADER; _];
 
 /// The method of a request. `HEAD` counts as `GET`; only [`Request::head_only`] tells them apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,108 +43,39 @@ pub struct Request<'a> {
     pub body: &'a [u8],
     /// The number of the listener that accepted the connection.
     pub listener: usize,
-    headers: Headers<'a>,
+    headers: &'a [Header<'a>],
 }
-
-/// Why an argument of the query, or a part of the path, cannot be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ArgumentError {
-    /// The query has the argument more than once.
-    Repeated,
-    /// The decoded text does not fit into the caller's buffer.
-    Long,
-    /// A `%` is not followed by two hexadecimal digits, or the decoded bytes are not UTF-8.
-    Encoding,
-}
-
-impl fmt::Display for ArgumentError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Repeated => "given more than once",
-            Self::Long => "too long",
-            Self::Encoding => "not percent-encoded UTF-8",
-        })
-    }
-}
-
-impl core::error::Error for ArgumentError {}
 
 impl<'a> Request<'a> {
     /// The values of all headers with this name. The name may be in upper or lower case.
     pub fn header(&self, name: &'a str) -> impl Iterator<Item = &'a [u8]> {
-        Named { headers: self.headers, name }
-    }
-
-    /// Decodes the argument with this name into `space`. Returns `None` if the query does not have it. `%XX` is a byte,
-    /// and `+` is a space, as in HTML forms.
-    ///
-    /// # Errors
-    /// The query has the argument twice, or its value cannot be decoded or is too long.
-    pub fn argument<'s>(
-        &self,
-        name: &str,
-        space: &'s mut [u8],
-    ) -> Result<Option<&'s str>, ArgumentError> {
-        let mut given = None;
-        for pair in parts(self.query, b'&') {
-            let (key, value) = cut(pair, b'=').unwrap_or((pair, ""));
-            if key == name && given.replace(value).is_some() {
-                return Err(ArgumentError::Repeated);
-            }
-        }
-        given.map(|value| decode(value, b' ', space)).transpose()
-    }
-
-    /// Decodes a part of the path into `space`. `%XX` is a byte, and `+` is a plus.
-    ///
-    /// # Errors
-    /// The text cannot be decoded or is too long.
-    pub fn decode<'s>(text: &str, space: &'s mut [u8]) -> Result<&'s str, ArgumentError> {
-        decode(text, b'+', space)
+        self.headers.iter().filter(|it| it.name.eq_ignore_ascii_case(name)).map(|it| it.value)
     }
 }
 
-struct Named<'a> {
-    headers: Headers<'a>,
-    name: &'a str,
-}
-
-impl<'a> Iterator for Named<'a> {
-    type Item = &'a [u8];
-
-    #[inline(never)]
-    fn next(&mut self) -> Option<&'a [u8]> {
-        loop {
-            let header = self.headers.next()?;
-            if same_word(header.name, self.name.as_bytes()) {
-                return Some(header.value);
-            }
-        }
-    }
-}
-
-/// Decodes a text into `space`. `plus` is the byte that `+` stands for.
+/// Decodes a part of a URL into the beginning of `space`, and leaves the rest there. `%XX` is a byte, and `+` stands for
+/// `plus`.
+///
+/// # Errors
+/// What is wrong with the text.
 #[inline(never)]
-fn decode<'s>(text: &str, plus: u8, space: &'s mut [u8]) -> Result<&'s str, ArgumentError> {
-    let mut len = 0;
-    let mut rest = text.as_bytes().iter();
-    while let Some(&byte) = rest.next() {
-        let decoded = match byte {
-            b'%' => match (hex(rest.next()), hex(rest.next())) {
-                (Some(high), Some(low)) => high << 4 | low,
-                _ => return Err(ArgumentError::Encoding),
-            },
+pub fn percent_decode<'s>(
+    text: &str,
+    plus: u8,
+    space: &mut &'s mut [u8],
+) -> Result<&'s str, &'static str> {
+    const MALFORMED: &str = "not percent-encoded UTF-8";
+    let (mut rest, mut len) = (text.bytes(), 0);
+    while let Some(byte) = rest.next() {
+        let mut digit = || rest.next().and_then(|it| char::from(it).to_digit(16)).ok_or(MALFORMED);
+        *space.get_mut(len).ok_or("too long")? = match byte {
+            b'%' => (digit()? << 4 | digit()?) as u8,
             b'+' => plus,
             _ => byte,
         };
-        *space.get_mut(len).ok_or(ArgumentError::Long)? = decoded;
         len += 1;
     }
-    core::str::from_utf8(&space[..len]).map_err(|_| ArgumentError::Encoding)
-}
-
-fn hex(digit: Option<&u8>) -> Option<u8> {
-    (*digit? as char).to_digit(16).map(|value| value as u8)
+    str::from_utf8(space.split_off_mut(..len).unwrap_or_default()).map_err(|_| MALFORMED)
 }
 
 /// Searches for the end of a request's head. When more input comes, the search continues where it stopped.
@@ -209,64 +145,20 @@ pub(super) struct Head<'a> {
     pub(super) is_chunked: bool,
 }
 
-#[derive(Clone, Copy, Debug)]
-struct Header<'a> {
-    /// Empty if the line has no colon.
-    name: &'a [u8],
-    /// Without the spaces and tabs around it.
-    value: &'a [u8],
-}
-
-/// The header lines of a head, which ends with an empty line.
-#[derive(Clone, Copy, Debug)]
-struct Headers<'a>(&'a [u8]);
-
-impl<'a> Iterator for Headers<'a> {
-    type Item = Header<'a>;
-
-    #[inline(never)]
-    fn next(&mut self) -> Option<Header<'a>> {
-        let line = take_line(&mut self.0);
-        if line.is_empty() {
-            return None;
-        }
-        let colon = line.iter().position(|&byte| byte == b':');
-        let (name, value) = line.split_at(colon.unwrap_or(0));
-        Some(Header { name, value: trim(value.get(1..).unwrap_or_default()) })
-    }
-}
-
-/// Removes the next line from `rest`, and returns it without its line break. Returns an empty line at the end of
-/// `rest`. [`Scan`] has checked the line breaks.
-#[inline(never)]
-fn take_line<'a>(rest: &mut &'a [u8]) -> &'a [u8] {
-    let Some(end) = rest.iter().position(|&byte| byte == b'\n') else { return &[] };
-    let (line, after) = rest.split_at(end);
-    *rest = &after[1..];
-    line.trim_suffix(b"\r")
-}
-
-impl Header<'_> {
-    /// Checks the characters, by RFC 9110 sections 5.1 and 5.5.
-    fn check(&self) -> Result<(), Wrong> {
-        if !is_token(self.name) || self.name.is_empty() {
-            return Err(bad("a header name has an invalid character, or no colon follows it"));
-        }
-        if self.value.iter().any(|&byte| byte != b'\t' && byte.is_ascii_control()) {
-            return Err(bad("a header value has an invalid character"));
-        }
-        Ok(())
-    }
-}
-
 /// Parses a complete head, which [`Scan`] has found.
-pub(super) fn parse(mut rest: &[u8]) -> Result<Head<'_>, Wrong> {
-    let mut line = take_line(&mut rest);
-    while line.is_empty() && !rest.is_empty() {
-        line = take_line(&mut rest);
-    }
-    let (method, target, speaks_http_1_0) = split_line(line)?;
-    let headers = Headers(rest);
+pub(super) fn parse<'i, 'h>(head: &'i [u8], space: &'h mut Headers<'i>) -> Result<Head<'h>, Wrong> {
+    let mut parsed = httparse::Request::new(space);
+    parsed.parse(head).map_err(|error| match error {
+        Error::TooManyHeaders => (StatusCode::HeadTooLarge, "more than 24 headers"),
+        Error::Version => (
+            StatusCode::Version,
+            "the request line must end with HTTP/1.1 or HTTP/1.0; a space in the target is %20",
+        ),
+        Error::HeaderName | Error::HeaderValue => bad("a header is malformed"),
+        _ => bad("the request line is malformed"),
+    })?;
+    let (method, target) = (parsed.method.unwrap_or_default(), parsed.path.unwrap_or_default());
+    let (speaks_http_1_0, headers) = (parsed.version == Some(0), &*parsed.headers);
     let fields = Fields::read(headers, speaks_http_1_0)?;
     let (path, query) = split_target(target)?;
     let verb = verb_of(method);
@@ -288,31 +180,6 @@ pub(super) fn parse(mut rest: &[u8]) -> Result<Head<'_>, Wrong> {
     })
 }
 
-/// Returns the method, the target, and whether the version is HTTP/1.0 (RFC 9112 section 3).
-fn split_line(line: &[u8]) -> Result<(&str, &str, bool), Wrong> {
-    const MALFORMED: Wrong = bad("the request line is malformed");
-    let line = core::str::from_utf8(line).map_err(|_| MALFORMED)?;
-    let (method, rest) = cut(line, b' ').ok_or(MALFORMED)?;
-    let (target, version) = cut(rest, b' ').ok_or(MALFORMED)?;
-    let visible = target.bytes().all(|byte| byte.is_ascii_graphic());
-    if method.is_empty() || target.is_empty() || !is_token(method.as_bytes()) || !visible {
-        return Err(MALFORMED);
-    }
-    match version {
-        "HTTP/1.1" => Ok((method, target, false)),
-        "HTTP/1.0" => Ok((method, target, true)),
-        // If `version` is too long, the target probably contains a space: in `GET /a b HTTP/1.1`, `version` is
-        // `b HTTP/1.1`.
-        _ if version.len() > "HTTP/1.1".len() => Err(MALFORMED),
-        _ => Err((StatusCode::Version, "the version must be HTTP/1.1 or HTTP/1.0")),
-    }
-}
-
-/// Whether all characters may be in a token (RFC 9110 section 5.6.2).
-fn is_token(text: &[u8]) -> bool {
-    text.iter().all(|byte| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(byte))
-}
-
 /// The headers that the server itself obeys.
 #[derive(Default)]
 struct Fields {
@@ -325,15 +192,9 @@ struct Fields {
 }
 
 impl Fields {
-    fn read(headers: Headers<'_>, speaks_http_1_0: bool) -> Result<Self, Wrong> {
+    fn read(headers: &[Header<'_>], speaks_http_1_0: bool) -> Result<Self, Wrong> {
         let mut fields = Self::default();
-        for (at, header) in headers.enumerate() {
-            if at == HEADERS {
-                return Err((StatusCode::HeadTooLarge, "more than 24 headers"));
-            }
-            header.check()?;
-            fields.take(&header)?;
-        }
+        headers.iter().try_for_each(|header| fields.take(header))?;
         // RFC 9112 section 6.1.
         if fields.is_chunked && (fields.body_bytes.is_some() || speaks_http_1_0) {
             return Err(bad("a chunked request needs HTTP/1.1, and no Content-Length"));
@@ -347,13 +208,13 @@ impl Fields {
     }
 
     fn take(&mut self, header: &Header<'_>) -> Result<(), Wrong> {
-        let is = |name: &str| same_word(header.name, name.as_bytes());
+        let is = |name: &str| header.name.eq_ignore_ascii_case(name);
         if is("host") {
             self.hosts += 1;
         } else if is("connection") {
             for token in header.value.split(|&byte| byte == b',') {
-                self.close |= same_word(trim(token), b"close");
-                self.keep |= same_word(trim(token), b"keep-alive");
+                self.close |= token.trim_ascii().eq_ignore_ascii_case(b"close");
+                self.keep |= token.trim_ascii().eq_ignore_ascii_case(b"keep-alive");
             }
         } else if is("content-length") {
             // RFC 9112 section 6.3. A second header is refused even if it has the same value.
@@ -363,14 +224,14 @@ impl Fields {
             let length = parse_number(header.value).ok_or(bad("Content-Length is not a number"))?;
             self.body_bytes = Some(usize::try_from(length).unwrap_or(usize::MAX));
         } else if is("transfer-encoding") {
-            if !same_word(header.value, b"chunked") {
+            if !header.value.eq_ignore_ascii_case(b"chunked") {
                 return Err((StatusCode::NotImplemented, "the only Transfer-Encoding is chunked"));
             }
             if core::mem::replace(&mut self.is_chunked, true) {
                 return Err(bad("Transfer-Encoding is given more than once"));
             }
         } else if is("expect") {
-            if !same_word(header.value, b"100-continue") {
+            if !header.value.eq_ignore_ascii_case(b"100-continue") {
                 return Err((StatusCode::Expectation, "only Expect: 100-continue is understood"));
             }
             self.expects = true;
@@ -409,5 +270,5 @@ fn split_target(target: &str) -> Result<(&str, &str), Wrong> {
     if !path.starts_with('/') && path != "*" {
         return Err(bad("the request target must begin with a slash"));
     }
-    Ok(cut(path, b'?').unwrap_or((path, "")))
+    Ok(path.split_once('?').unwrap_or((path, "")))
 }

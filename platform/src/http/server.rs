@@ -1,20 +1,28 @@
 //! Accepts connections, gives them turns, and closes them if they take too long.
 
 use core::fmt;
+use std::os::fd::AsFd;
 
 use midge::{Duration, Instant};
 use nix::errno::Errno;
 
-use super::app::App;
+use super::app::{App, Topic};
 use super::buffers::{Buffers, SHARE};
-use super::connection::{Connection, Rank, Turn};
-use super::listener::Listener;
-use super::next::Topic;
+use super::connection::{Connection, Rank, Stats, Turn};
 use super::slots::Slot;
-use super::stats::Stats;
 use super::transport::Step;
 use super::{GUESTS, GUESTS_WAITING, LISTENERS, SERVED, SLOTS, WAITING};
 use crate::sys::poll::{Event, Interest, Poll, Token};
+use crate::sys::socket::Socket;
+
+/// A listener whose [`accept`](Self::accept) never blocks. Its descriptor is readable while a connection waits.
+pub trait Listener: AsFd {
+    /// Accepts the next connection.
+    ///
+    /// # Errors
+    /// `EAGAIN` when no connection waits, or another error of accept(2).
+    fn accept(&self) -> Result<Socket, Errno>;
+}
 
 /// A server for one or more listeners. Connections to the first listener are local, and all others are
 /// [guests](GUESTS).

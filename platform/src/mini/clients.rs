@@ -9,9 +9,10 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::fail;
 use super::options::Options;
-use crate::api::TrueTime;
-use crate::http::{Listener, TextBuffer, UnixSocket};
+use crate::clock::TrueTime;
 use crate::runtime::{API, CAPACITY};
+use crate::sys::bind::UnixSocket;
+use crate::sys::buffer::TextBuffer;
 use crate::sys::os::{self, Reason, Slot};
 use crate::sys::poll::{Interest, Poll};
 use crate::sys::socket::Socket;
@@ -136,7 +137,7 @@ impl Client {
         let mut page = TextBuffer::new(&mut self.page);
         if let Some(first) = self.next {
             for (slot, member) in node.members(first) {
-                let mark = page.mark();
+                let mark = page.len();
                 page.display(&format_args!("member       {} {} ", member.address, member.state));
                 write_name(&mut page, member.name);
                 if !page.keep(mark) {

@@ -5,9 +5,9 @@ use midge::council::Term;
 use midge::{Address, Duration, Instant, Node};
 
 use super::clients::write_leader;
-use crate::http::TextBuffer;
 use crate::programs::child::{CommandLine, Limits, Program, Task, next_ended, reap};
 use crate::runtime::{Job, PROGRAM, Settings};
+use crate::sys::buffer::TextBuffer;
 use crate::sys::logger::say;
 use crate::sys::os::{Reason, Strings};
 use crate::sys::poll::Poll;

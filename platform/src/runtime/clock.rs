@@ -6,10 +6,10 @@ use core::mem;
 use log::Level;
 use midge::{Duration, Instant, Node};
 
-use crate::api::TrueTime;
-use crate::api::clock::ClockState;
+use crate::clock::TrueTime;
 use crate::clock::VM_CLOCK_PATH;
 use crate::clock::disruptions::Disruption;
+use crate::clock::true_time::ClockState;
 use crate::runtime::driver::with_slack;
 use crate::runtime::settings::ClockSettings;
 use crate::sys::logger::say;

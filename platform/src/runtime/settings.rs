@@ -10,10 +10,10 @@ use crate::clock::SEGMENT_PATHS;
 use crate::discovery::address::Target;
 use crate::discovery::dns::Servers;
 use crate::discovery::networks::Networks;
-use crate::http::Access;
 use crate::programs::child::CommandLine;
 use crate::services::keys::KeySettings;
 use crate::services::tags::changed_tags;
+use crate::sys::bind::Access;
 use crate::sys::os::Strings;
 use crate::sys::socket::SocketPaths;
 

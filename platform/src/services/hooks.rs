@@ -7,9 +7,9 @@ use core::fmt;
 
 use midge::limits::TAGS_BYTES;
 
-use crate::api::events::{EventRecord, Events, Kind, Snapshot};
-use crate::http::TextBuffer;
 use crate::programs::hooks::{Feed, Hook};
+use crate::services::events::{EventRecord, Events, Kind, Snapshot};
+use crate::sys::buffer::TextBuffer;
 
 impl Feed for Events {
     fn next(&self, hook: &mut Hook) -> Option<&'static str> {
@@ -35,8 +35,7 @@ impl Feed for Events {
         let record = if hook.of_leader { self.last_of_leader() } else { self.get(hook.next) };
         let Some(record) = record else { return 0 };
         let mut input = TextBuffer::new(input);
-        self.id(record, &mut input);
-        let (id, time) = (str::from_utf8(input.written()).unwrap_or_default(), record.time_ms);
+        let (id, time) = (self.id(record), record.time_ms);
         // The longest variables fit.
         let _ = write!(variables, "MIDGE_EVENT_TIME={time}\0MIDGE_EVENT_ID={id}\0");
         if record.has_member() {
@@ -49,7 +48,6 @@ impl Feed for Events {
                  MIDGE_EVENT_NAME={name}\0MIDGE_EVENT_TAGS={tags}\0"
             );
         }
-        input.clear();
         self.json(record, &mut input);
         input.push(b"\n");
         input.len()
@@ -93,9 +91,9 @@ mod tests {
     use midge::{Address, Config, Incarnation, Instant, Node, State};
 
     use super::*;
-    use crate::api::events::KEPT;
     use crate::programs::children::{INPUT_BYTES, VARIABLES_BYTES};
     use crate::programs::hooks::HookStats;
+    use crate::services::events::KEPT;
     use crate::sys::socket::PATH_BYTES;
 
     const NOW: Instant = Instant::ZERO;

@@ -1,5 +1,6 @@
-//! What the agent does for its clients: locks, messages, keys and tags. Nothing here knows HTTP.
+//! What the agent does for its clients: locks, messages, keys, tags and events. Nothing here knows HTTP.
 
+pub(crate) mod events;
 mod hooks;
 pub mod keys;
 pub(crate) mod locks;

@@ -7,11 +7,6 @@ use midge::config::{tag, validate_tags};
 use midge::limits::TAGS_BYTES;
 use midge::{ConfigError, Instant, Node};
 
-use crate::sys::text::{cut, parts};
-
-/// The most holders of all tags together. This is more than an agent has connections.
-const HOLDERS: usize = 4_096;
-
 type Tags = String<TAGS_BYTES>;
 
 /// Why the tags have not changed.
@@ -24,7 +19,6 @@ pub(crate) enum Refusal {
     Lasting,
     /// The change would let a node without a state directory vote.
     NoStateDir,
-    TooManyHolders,
 }
 
 impl fmt::Display for Refusal {
@@ -38,7 +32,6 @@ impl fmt::Display for Refusal {
             Self::NoStateDir => f.write_str(
                 "a node without a state directory keeps voter=never; start its agent with --state-dir DIR",
             ),
-            Self::TooManyHolders => write!(f, "{HOLDERS} clients hold tags already; end one of them"),
         }
     }
 }
@@ -82,7 +75,7 @@ pub struct Holds {
 
 #[derive(Clone, Copy, Debug)]
 struct Hold {
-    holders: u16,
+    holders: u32,
     /// The tag stays when its last holder has gone.
     is_lasting: bool,
 }
@@ -153,9 +146,6 @@ impl Holds {
         if value.is_some() && value != tag(&tags, key) {
             return Err(Refusal::Lasting);
         }
-        if self.holds.iter().map(|hold| usize::from(hold.holders)).sum::<usize>() >= HOLDERS {
-            return Err(Refusal::TooManyHolders);
-        }
         let is_present = value.is_some();
         if !is_present {
             node.set_tags(now, &tags).map_err(Refusal::Node)?;
@@ -180,7 +170,7 @@ impl Holds {
         if self.holds[at].holders > 0 {
             return;
         }
-        let start: usize = parts(&self.keys, b',').take(at).map(|key| key.len() + 1).sum();
+        let start: usize = self.keys.split(',').take(at).map(|key| key.len() + 1).sum();
         self.keys.drain(start..=start + key.len());
         if !self.holds.remove(at).is_lasting {
             // This fails only if the node leaves, and then its tags do not matter.
@@ -189,12 +179,12 @@ impl Holds {
     }
 
     fn find(&self, key: &str) -> Option<usize> {
-        parts(&self.keys, b',').take(self.holds.len()).position(|held| held == key)
+        self.keys.split(',').take(self.holds.len()).position(|held| held == key)
     }
 }
 
 fn key_of(tag: &str) -> &str {
-    cut(tag, b'=').map_or(tag, |(key, _)| key)
+    tag.split_once('=').map_or(tag, |(key, _)| key)
 }
 
 /// Sets or removes `tag` in the list `present`. Returns the new list, or `None` if it is too long.
@@ -208,8 +198,8 @@ pub(crate) fn changed_tags(present: &str, tag: &str, is_removed: bool) -> Option
     if is_first {
         append(&mut tags, tag)?;
     }
-    for pair in parts(present, b',') {
-        if !pair.is_empty() && cut(pair, b'=').is_none_or(|(other, _)| other != key) {
+    for pair in present.split(',') {
+        if !pair.is_empty() && key_of(pair) != key {
             append(&mut tags, pair)?;
         }
     }

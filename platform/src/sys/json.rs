@@ -8,7 +8,7 @@ use serde::ser::{SerializeMap as _, SerializeSeq as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json_core::str::{EscapedStr, EscapedStringFragment};
 
-use super::text::{cut, parts, printable};
+use super::text::printable;
 
 /// Reads one JSON value. `None` if it is malformed, or lacks a field.
 pub(crate) fn read<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Option<T> {
@@ -149,7 +149,7 @@ pub(crate) struct Tags<'a>(pub(crate) &'a str);
 impl Serialize for Tags<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut object = serializer.serialize_map(None)?;
-        for (key, value) in parts(self.0, b',').filter_map(|tag| cut(tag, b'=')) {
+        for (key, value) in self.0.split(',').filter_map(|tag| tag.split_once('=')) {
             object.serialize_entry(key, &Text::Of(&value))?;
         }
         object.end()

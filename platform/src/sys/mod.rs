@@ -1,12 +1,13 @@
 //! What the operating system provides: files, sockets, signals, and waiting for events.
 
 pub mod arena;
+pub(crate) mod bind;
+pub mod buffer;
 pub(crate) mod crash;
 pub(crate) mod files;
 pub(crate) mod group;
 pub(crate) mod helper;
 pub(crate) mod image;
-#[allow(dead_code)]
 pub(crate) mod json;
 pub(crate) mod lines;
 pub(crate) mod logger;

@@ -1,21 +1,17 @@
 //! Tests of `GET /v1/clock`, and of what `GET /v1/status` says about the clock. The tests write segments like those of
 //! the ClockBound daemon.
 
-use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
 use midge::TimeWindow;
-use midge::clockbound::{ClockError, ClockStatus, Layout, Segment, SegmentError};
+use midge::clockbound::{ClockStatus, Layout, Segment};
 use midge::council::{Constants, Term};
-use nix::errno::Errno;
 use serde_json::json;
 
-use super::super::clock::{Shown, remedy};
+use super::super::status::Date;
 use super::cluster::founded;
 use super::*;
 use crate::clock::tests::writer::{self, Folder, Now, Writer, fresh};
-use crate::clock::{Cause, Trouble};
 use crate::sys::os;
 
 /// When the agent starts, the machine's clock is a year behind. The clock is corrected before the node founds a
@@ -41,11 +37,6 @@ fn fencing_tokens_begin_with_the_corrected_time() {
     let term = node.record().term;
     assert!(term >= least, "{term:?}, {least:?}");
 }
-
-/// The greatest drift that the options allow.
-const MAX_DRIFT_PPM: u32 = 10_000;
-/// The longest path of a segment that the options allow.
-const PATH_BYTES: usize = 255;
 
 /// The files from which a clock gets the time in a test: a segment, and a file in place of the device `VMClock`.
 /// `docs/clockbound.md` explains both.
@@ -90,29 +81,6 @@ impl Source {
         world.app.time = self.time();
         world
     }
-}
-
-/// A clock that needs the most room in the answer to `GET /v1/status`. Its bound is too large for leases. Its segment
-/// has the longest path, and cannot be read any more.
-pub(super) fn longest() -> TrueTime<'static> {
-    let source = Source::new("longest");
-    let daemon = source.write(&Segment { bound_ns: i64::MAX / 2, ..source.fresh() });
-    // Slashes at the beginning make the path longer. It still leads to the same file.
-    let path = &*format!("{:/>PATH_BYTES$}", source.paths[0]).leak();
-    let mut time = TrueTime::new(vec![path].leak(), source.device, MAX_DRIFT_PPM);
-    assert!(time.read());
-    // The next reading finds an unfinished segment, so the clock opens the path again. This fails, because the path is
-    // a link to itself.
-    daemon.begin();
-    fs::remove_file(&source.path).unwrap();
-    symlink(&source.path, &source.path).unwrap();
-    let mut world = Cluster::world(1);
-    let constants = Constants { drift_ppm: MAX_DRIFT_PPM, ..Constants::of_lease(400_000) };
-    world.app.nodes[0].found(world.now, constants).unwrap();
-    world.run_ms(5_000);
-    time.update_node(&mut world.app.nodes[0]);
-    assert!(time.source().is_some() && time.trouble().is_some());
-    time
 }
 
 fn number(answer: &Value, field: &str) -> i64 {
@@ -243,9 +211,6 @@ fn clock_as_text_has_a_line_for_each_value() {
 
 #[test]
 fn every_64_bit_time_has_a_date() {
-    // The letter `what` selects the format: `e` is a date, `g` the same instant as a number, and `w` and `b` are
-    // lengths of time.
-    let shown = |what, number| Shown { what, in_json: false, number }.to_string();
     for (ns, date) in [
         (0, "1970-01-01T00:00:00.000000000Z"),
         (-1, "1969-12-31T23:59:59.999999999Z"),
@@ -253,11 +218,8 @@ fn every_64_bit_time_has_a_date() {
         (i64::MIN, "1677-09-21T00:12:43.145224192Z"),
         (i64::MAX, "2262-04-11T23:47:16.854775807Z"),
     ] {
-        assert_eq!(shown(b'e', ns as u64), date);
-        assert_eq!(shown(b'g', ns as u64), ns.to_string());
+        assert_eq!(Date(ns).to_string(), date);
     }
-    assert_eq!(shown(b'w', u64::MAX), "18446744073709.551615 ms");
-    assert_eq!(shown(b'b', 1), "0.000001 ms");
 }
 
 #[test]
@@ -338,47 +300,4 @@ fn clock_request_fails_if_clockbound_is_off() {
         world.ask(b"POST /v1/clock HTTP/1.1\r\nHost: x\r\n\r\n").take_only_answer().status,
         405
     );
-}
-
-#[test]
-fn every_error_has_a_remedy() {
-    use SegmentError as S;
-    let restart = "restart the ClockBound daemon";
-    for (cause, expected) in [
-        (Cause::System(Errno::ENOENT), "start the ClockBound daemon"),
-        (Cause::System(Errno::ENOTDIR), "start the ClockBound daemon"),
-        (Cause::System(Errno::EACCES), "make it readable"),
-        (Cause::System(Errno::EPERM), "make it readable"),
-        (Cause::System(Errno::EMFILE), "raise this limit"),
-        (Cause::System(Errno::ENFILE), "raise this limit"),
-        (Cause::System(Errno::ENOMEM), "raise this limit"),
-        (Cause::System(Errno::EIO), "name a segment"),
-        (Cause::System(Errno::ELOOP), "name a segment"),
-        (Cause::System(Errno::ENAMETOOLONG), "name a segment"),
-        (Cause::System(Errno::ENODEV), "name a segment"),
-        (Cause::NotAFile, "name a segment"),
-        (Cause::Segment(S::Magic), "name a segment"),
-        (Cause::Segment(S::Version), "name another segment"),
-        (Cause::Clock(ClockError::Causality), "time namespace"),
-        (Cause::Segment(S::Short), restart),
-        (Cause::Segment(S::Size), restart),
-        (Cause::Segment(S::NeverWritten), restart),
-        (Cause::Segment(S::Busy), restart),
-        (Cause::Segment(S::AsOf), restart),
-        (Cause::Segment(S::VoidAfter), restart),
-        (Cause::Segment(S::Bound), restart),
-        (Cause::Segment(S::Drift), restart),
-        (Cause::Segment(S::Period), restart),
-        (Cause::Segment(S::Status), restart),
-        (Cause::Segment(S::DisruptionSupport), restart),
-        (Cause::Clock(ClockError::Causality), restart),
-        (Cause::Clock(ClockError::Range), restart),
-        (Cause::NoCounter, "as /var/run/clockbound/shm0"),
-        (Cause::SteppedBack, "later readings are used again"),
-    ] {
-        let trouble = Trouble { path: "/run/shm", is_vm_clock: false, cause };
-        assert!(remedy(&trouble).contains(expected), "{cause}: {}", remedy(&trouble));
-        let of_vm_clock = Trouble { is_vm_clock: true, ..trouble };
-        assert!(remedy(&of_vm_clock).contains("mount it"), "{cause}");
-    }
 }

@@ -7,29 +7,6 @@ use super::cluster::{founded, started, world};
 use super::voters::restart;
 use super::*;
 
-/// Writes the longest text that the status can have about a council.
-pub(super) fn longest(page: &mut TextBuffer<'_>, in_json: bool) {
-    let most = 2 * midge::limits::VOTERS;
-    if in_json {
-        let object = json!({"leader": largest().address.to_string(), "valid": "unknown",
-            "token": (1_u64 << 53) - 1, "voters": most, "leases": "monotonic",
-            "lease_left_ms": 600_000, "known_ms": (1_u64 << 53) - 1, "awaits_disk": false, "awaits_clock": false,
-            "awaits_replacement": false, "other_council": largest().address.to_string()});
-        return page.display(&object);
-    }
-    // With so many voters, long names are shortened.
-    let name = "n".repeat(midge::limits::SHORT_NAME_BYTES);
-    let gone = format!("; {name} has a new node id, so it has no vote").repeat(most);
-    let address = largest().address;
-    page.display(&format_args!(
-        "no leader: voters: 14, live: 0{gone}; this node is not a voter: the file `council` is from another address; \
-         this node does not take the claim: {address} runs a midge with another council; stop or upgrade it; {name} \
-         follows the leader of another council; the two become one; {address} has no key in common with this node: \
-         compare --key-file and --seal; the claim store fails: see the log; this node has no vote: Permission denied; \
-         the agent's user needs access to --state-dir, and to all its files, `council.new` among them"
-    ));
-}
-
 #[test]
 fn node_without_a_council_says_so_everywhere() {
     let mut world = world(started(2));

@@ -4,9 +4,9 @@ use midge::Event;
 
 use super::cluster::founded;
 use super::*;
-use crate::api::events::KEPT;
 use crate::http::WAITING;
 use crate::http::tests::harness::Client;
+use crate::services::events::KEPT;
 
 impl World<Cluster> {
     fn add(&mut self, count: u64) {

@@ -243,28 +243,6 @@ fn agent_without_clockbound_reports_only_the_clock_status() {
     assert!(!kinds.contains_key("midge_clock_source"));
 }
 
-/// The server sends a long answer in pages.
-#[test]
-fn metrics_may_need_several_pages() {
-    let mut world = world();
-    let whole = world.ask(&get("/metrics")).take_only_answer();
-    let (mut paged, mut pages, mut cursor) = (String::new(), 0, Cursor::default());
-    let api = world.app.api();
-    loop {
-        let mut space = [0; 2_048];
-        let mut page = TextBuffer::new(&mut space);
-        let next = api.write_metrics(cursor, &mut page);
-        paged += core::str::from_utf8(page.written()).unwrap();
-        pages += 1;
-        match next {
-            Next::More(at) => cursor = at,
-            next => break assert_eq!(next, Next::Done),
-        }
-    }
-    assert!(pages > 1 && pages < 9, "{pages}");
-    assert_eq!(paged, whole.text());
-}
-
 /// Replaces each link by its text, and removes backticks.
 fn plain(markdown: &str) -> String {
     let mut text = markdown.replace(['`', '['], "");

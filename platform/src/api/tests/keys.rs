@@ -1,11 +1,9 @@
-//! `/v1/keys`: the list of the members' keys, and the error if members object to a change of the keys.
+//! `/v1/keys`: the list of the members' keys.
 
-use midge::message::{Failure, Kind};
+use midge::message::Kind;
 
 use super::cluster::{id, world};
 use super::*;
-use crate::api::keys::Advice;
-use crate::services::keys::orders::{Objection, Objections};
 
 /// Node 2 answers at once. Then it fails, while the agent still waits for node 1.
 #[test]
@@ -29,7 +27,7 @@ fn member_that_fails_after_its_answer_is_listed_once() {
     let mut world = world(cluster);
     for without in [",", "node-1,", "node-1,,node-2"] {
         let answer = world.post(&format!("/v1/keys?use=0123456789abcdef&without={without}"));
-        assert!(answer.status == 400 && answer.text().contains("without="), "{}", answer.text());
+        assert!(answer.status == 400 && answer.text().contains("without: "), "{}", answer.text());
     }
     let mut client = world.send_request("GET /v1/keys");
     assert!(world.answer_within(&mut client, 200).is_none());
@@ -41,15 +39,4 @@ fn member_that_fails_after_its_answer_is_listed_once() {
     let mut members: Vec<_> = lines.map(words).collect();
     members.sort_unstable();
     assert_eq!(members, [["node-0", "plain"], ["node-1", "unknown"], ["node-2", "plain"]]);
-}
-
-/// `midge` cuts an error after 1,023 bytes, so the long list of members comes last.
-#[test]
-fn refusal_of_a_change_says_first_what_to_do() {
-    let member = |at| (Address::v6([at; 16], 6434), Objection::Silent(Failure::TooOld));
-    let objections = Objections { first: (0..8).map(member).collect(), count: 17 };
-    let text = Advice { api: &Cluster::new(1).api(), objections: &objections }.to_string();
-    let (advice, members) = text.split_once(" Members that object: ").expect(&text);
-    assert!(advice.contains("--without ADDR") && advice.contains("--without locks=no"), "{text}");
-    assert!(members.ends_with("; and 9 more"), "{text}");
 }

@@ -345,7 +345,7 @@ fn long_overview_comes_in_pages() {
 
 /// The names of the lock and of the second node consist of quotes, which take twice the space in JSON.
 #[test]
-fn lock_that_does_not_fit_into_a_page_is_listed_without_the_names_of_its_nodes() {
+fn lock_that_is_longer_than_a_page_is_listed_whole() {
     let quotes = "\"".repeat(64);
     let mut cluster = started(2);
     let config = Config { id: id(1), epoch: 0, ..Config::new(&quotes[1..], address(1)) };
@@ -358,11 +358,13 @@ fn lock_that_does_not_fit_into_a_page_is_listed_without_the_names_of_its_nodes()
     world.take("last");
     let (_, answer) = world.request("GET /v1/locks");
     let lock = &answer["locks"][0];
-    assert_eq!((&lock["name"], &lock["held"]), (&quotes.into(), &10.into()));
+    assert_eq!((&lock["name"], &lock["held"]), (&quotes.as_str().into(), &10.into()));
     for list in ["holders", "waiting"] {
         let nodes = lock[list].as_array().unwrap();
         assert_eq!(nodes.len(), 10, "{lock}");
-        assert!(nodes.iter().all(|it| it["address"] == "10.0.0.2:6434" && it["name"] == ""));
+        assert!(
+            nodes.iter().all(|it| it["address"] == "10.0.0.2:6434" && it["name"] == quotes[1..])
+        );
     }
     assert_eq!(answer["locks"][1]["holders"][0]["name"], "node-0");
 }

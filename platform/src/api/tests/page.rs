@@ -1,7 +1,7 @@
 //! The status page. `platform/tests/process/page.rs` checks that the compressed page is made from `page.html`.
 
 use super::*;
-use crate::api::status_page::PAGE;
+use crate::api::status::PAGE;
 
 const SOURCE: &str = include_str!("../page.html");
 

@@ -133,7 +133,7 @@ impl Crowd {
         let zone = at / 10 % 10;
         let (name, tags) = (format!("m{at}"), format!("zone=z{zone},turn={refutation}"));
         let details = Details {
-            life: (at as u32).to_le_bytes(),
+            life: midge::wire::Token((at as u32).to_le_bytes()),
             id: at as u64,
             protocol_low: 1,
             protocol_high: 1,
@@ -173,20 +173,21 @@ impl App for Crowd {
         None
     }
 
-    fn respond(&mut self, request: &Request<'_>, reply: &mut Reply<'_>) -> Next {
-        self.api().respond(request, reply)
-    }
-
     /// Between two pages, one of the 819 [`detailed_members`] changes its tags. Steps of 37 spread the changes over the
     /// table.
-    fn resume(&mut self, request: &Request<'_>, cursor: Cursor, reply: &mut Reply<'_>) -> Next {
-        self.pages += 1;
+    fn respond(
+        &mut self,
+        request: &Request<'_>,
+        cursor: Option<Cursor>,
+        reply: &mut Reply<'_>,
+    ) -> Next {
+        self.pages += u32::from(cursor.is_some());
         let at = detailed_members().nth(self.pages as usize * 37 % 819).unwrap_or(3);
         // Members 103, 1103, 2103 and so on are suspect. A datagram from one of them would make it alive again.
-        if at % 1_000 != 103 {
+        if cursor.is_some() && at % 1_000 != 103 {
             self.receive_details(at, self.pages);
         }
-        self.api().resume(request, cursor, reply)
+        self.api().respond(request, cursor, reply)
     }
 
     fn holds(&mut self, basis: Basis) -> bool {

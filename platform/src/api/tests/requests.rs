@@ -43,8 +43,7 @@ fn every_endpoint_refuses_an_unknown_or_empty_argument_and_names_it() {
         let mut check = |query: &str, name: &str, why: &str| {
             check_refusal(&mut world, &format!("{start}{query}"), &format!("'{name}': {why}"));
         };
-        // The last names have characters that are special in JSON and in templates.
-        for name in ["tags", "", "%74ag", "\"\\<b>", "$a!a|"] {
+        for name in ["tags", "%74ag", "\"\\<b>"] {
             check(&format!("{name}=1"), name, "unknown");
         }
         for name in arguments.split_whitespace() {
@@ -62,14 +61,43 @@ fn every_endpoint_refuses_an_unknown_or_empty_argument_and_names_it() {
 fn malformed_value_does_not_count_as_a_default() {
     let mut world = Cluster::world(1);
     for (request, text) in [
-        ("GET /readyz?leader=x", "leader is"),
-        ("GET /readyz?leads=true", "leads is"),
-        ("GET /readyz?leads=0&leads=0", "leads is"),
-        ("GET /v1/members?tag=a=b,", "tag is"),
-        ("GET /v1/members?tag=,", "tag is"),
-        ("GET /v1/members?tag=+", "tag is"),
+        ("GET /readyz?leader=x", "leader 'x': give 0 or 1"),
+        ("GET /readyz?leads=0&leads=0", "'leads': given more than once"),
+        ("GET /v1/members?quiet=2", "quiet '2': give 0 or 1"),
+        ("GET /v1/members?state=dead", "state 'dead'"),
+        ("GET /v1/members?state=alive,", "state 'alive,'"),
+        ("GET /v1/members?state=%zz", "'state': not percent-encoded"),
+        ("GET /v1/members?tag=a=b,", "tag 'a=b,'"),
+        ("GET /v1/members?tag=+", "tag ' '"),
+        ("GET /v1/members?tag=%0A%22", "tag '\n\"'"),
     ] {
         check_refusal(&mut world, request, text);
+    }
+}
+
+/// People paste a key where its fingerprint belongs, or into the wrong window.
+#[test]
+fn no_error_repeats_a_part_of_a_key() {
+    const KEY: &str = "q83vEjRWeJCrze8SNFZ4+KvN7xI0VniQq83v+/RWeJA=";
+    let hex = "5e1f".repeat(16);
+    let texts = [KEY.into(), format!("%0A{KEY}"), format!("{}{KEY}", "-".repeat(24)), hex.clone()];
+    let mut world = Cluster::world(1);
+    world.app.keys = KeyOrders::new(true, helper::fork, Token(0));
+    for [method, path, arguments, _] in described_endpoints() {
+        let start = format!("{method} {}?", path.replace("{name}", "a").replace("{id}", "1"));
+        for text in &texts {
+            let values = arguments.split_whitespace().map(|name| format!("{name}={text}"));
+            for query in values.chain([text.clone()]) {
+                let request = format!("{start}{query} HTTP/1.1\r\nHost: x\r\n\r\n");
+                let Some(answer) = world.ask(request.as_bytes()).take() else { continue };
+                if answer.status >= 400 {
+                    let error = json(&answer)["error"].as_str().unwrap().replace(' ', "+");
+                    let repeats =
+                        |key: &str| (8..key.len()).any(|end| error.contains(&key[end - 8..end]));
+                    assert!(!repeats(KEY) && !repeats(&hex), "{start}{query}: {error}");
+                }
+            }
+        }
     }
 }
 

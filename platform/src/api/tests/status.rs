@@ -75,64 +75,18 @@ fn status_says_which_datagrams_are_accepted() {
     }
 }
 
+/// The command line reads the status into a buffer of this size.
 #[test]
-fn longest_status_fits_into_one_page() {
-    let cluster = "c".repeat(midge::limits::CLUSTER_NAME_BYTES);
-    let name = "\"".repeat(midge::limits::NAME_BYTES);
-    let seeds = [largest().address; midge::limits::SEEDS];
-    let status = Status {
-        cluster: &cluster,
-        own: Member { name: &name, ..largest() },
-        alive: u32::MAX,
-        suspect: u32::MAX,
-        failed: u32::MAX,
-        left: u32::MAX,
-        capacity: u32::MAX,
-        partial: true,
-        health: 7,
-        digest: u32::MAX,
-        joined: false,
-        isolated: true,
-        leaving: true,
-        protocol: 255,
-        period_ms: u32::MAX,
-        seeds: &seeds,
-    };
-    let mut names = Box::new(Seeds::EMPTY);
+fn status_with_the_longest_seeds_has_at_most_4_kib() {
+    let mut world = Cluster::world(1);
     for at in 0..midge::limits::SEEDS {
-        let host = format!("{at:02}{}", "h".repeat(251));
-        names
-            .add(Source::Options, crate::discovery::address::Target::Name(&host, u16::MAX))
-            .unwrap();
+        let name = format!("{at:02}{}", ".abcdefghi".repeat(25));
+        assert_eq!(world.post(&format!("/v1/join?addr={name}:65535")).status, 200);
+        let address = format!("[fdfd:fdfd:fdfd:fdfd:fdfd:fdfd:fdfd:fd{at:02}]:65535");
+        assert_eq!(world.post(&format!("/v1/join?addr={address}")).status, 200);
     }
-    let mut space = [0; BODY_ROOM];
-    let mut page = TextBuffer::new(&mut space);
-    let time = clock::longest();
-    let longest = |page: &mut TextBuffer<'_>, in_json| council::longest(page, in_json);
-    // `true` asks for JSON. The tuple has the version, the uptime, two counts of locks (held and waiting), and the
-    // sealing (`None` = off).
-    crate::api::status::write(
-        &mut page,
-        true,
-        &status,
-        &names,
-        &time,
-        &longest,
-        ("1.2.3", u64::MAX, (1_024, 1_024), None),
-    );
-    assert!(!page.is_overfull(), "{} bytes", page.len());
-    let value: Value = serde_json::from_slice(page.written()).unwrap();
-    let listed = value["seeds"].as_array().unwrap().len();
-    assert!(listed > 32, "all 32 addresses and some names are listed");
-    let mut page = TextBuffer::new(&mut space);
-    crate::api::status::write(
-        &mut page,
-        false,
-        &status,
-        &names,
-        &time,
-        &longest,
-        ("1.2.3", u64::MAX, (1_024, 1_024), None),
-    );
-    assert!(!page.is_overfull(), "{} bytes", page.len());
+    let answer = world.ask(&get("/v1/status")).take_only_answer();
+    assert!(json(&answer)["seeds"].as_array().unwrap().len() > 32);
+    // The rest is for the council, and for long names and paths.
+    assert!(answer.body.len() <= 3_072, "{}", answer.body.len());
 }

@@ -263,7 +263,7 @@ fn target_may_be_a_complete_url() {
 fn body_of_an_answer_may_fill_a_whole_page() {
     let mut world = World::new();
     let answer = world.ask(&get("/full")).take_only_answer();
-    assert_eq!(answer.body, [b'x'; BODY_ROOM]);
+    assert_eq!(answer.body, [b'x'; reply::BODY_ROOM]);
 }
 
 #[test]
@@ -284,15 +284,6 @@ fn slow_reader_gets_each_row_of_a_long_list_once() {
         assert!(rows.eq(0..ROWS), "every row once, in order");
         assert!(!client.ended);
     }
-}
-
-#[test]
-fn answer_that_the_application_cannot_complete_has_no_last_chunk() {
-    let mut world = World::new();
-    let mut client = world.ask(&get("/lost"));
-    let text = client.text();
-    assert!(text.contains("begin\n") && !text.contains("\r\n0\r\n"), "no last chunk: {text}");
-    client.wait_for_end();
 }
 
 #[test]

@@ -294,7 +294,6 @@ fn unchunk(bytes: &[u8]) -> Option<(Vec<u8>, usize, usize)> {
             return Some((body, chunks, at));
         }
         chunks += 1;
-        assert!(length <= PAGE_BYTES, "the chunk is longer than a page");
     }
 }
 

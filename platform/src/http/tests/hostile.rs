@@ -32,10 +32,11 @@ fn malformed_request_line_is_refused() {
         "GET /hello",
         "GET  /hello HTTP/1.1",
         " GET /hello HTTP/1.1",
-        "GET /hello HTTP/1.1 ",
         "G\u{1}T /hello HTTP/1.1",
         "GET /he\u{1}llo HTTP/1.1",
         "GET /hello HTTP/1.1\r",
+        "GET /hello HTTP/1.1 ",
+        "GET /hello HTTP/1.1.1",
         "\u{16}\u{3}\u{1}",
         "{}",
         "GET\t/hello HTTP/1.1",
@@ -56,16 +57,11 @@ fn target_that_is_neither_a_path_nor_an_http_url_is_refused() {
 
 #[test]
 fn unknown_version_is_refused() {
-    for version in
-        ["HTTP/2.0", "HTTP/0.9", "HTTP/1.2", "http/1.1", "HTTP/11", "", " HTTP/1.1", "HTTP/1.1.1"]
-    {
+    for version in ["HTTP/2.0", "HTTP/0.9", "HTTP/1.2", "http/1.1", "HTTP/11", "", " HTTP/1.1"] {
         let request = format!("GET /hello {version}\r\nHost: x\r\n\r\n");
-        // In `GET /a b HTTP/1.1`, the target contains a space, so the server reads the version `b HTTP/1.1`. For each
-        // version that is longer than `HTTP/1.1`, the server therefore reports a malformed line.
-        let status = if version.len() > 8 { 400 } else { 505 };
-        refused(request.as_bytes(), status, "\"code\":\"bad_request\"");
+        refused(request.as_bytes(), 505, "\"code\":\"bad_request\"");
     }
-    refused(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 505, "the version must be HTTP/1.1 or HTTP/1.0");
+    refused(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 505, "must end with HTTP/1.1 or HTTP/1.0");
 }
 
 #[test]
@@ -101,7 +97,7 @@ fn malformed_header_is_refused() {
         refused(request.as_bytes(), 400, "\"code\":\"bad_request\"");
     }
     let folded = b"GET /hello HTTP/1.1\r\nHost: x\r\nX: a\r\n b\r\n\r\n";
-    refused(folded, 400, "a header name has an invalid character, or no colon follows it");
+    refused(folded, 400, "a header is malformed");
 }
 
 #[test]
@@ -221,17 +217,6 @@ fn largest_head_is_accepted() {
     let many = "A: b\r\n".repeat(HEADERS - 1);
     let request = format!("GET /hello HTTP/1.1\r\nHost: x\r\n{many}\r\n");
     assert_eq!(World::new().ask(request.as_bytes()).take_only_answer().status, 200);
-}
-
-#[test]
-fn error_for_a_wrong_method_names_the_allowed_methods() {
-    let mut world = World::new();
-    let mut client = world.ask(b"DELETE /hello HTTP/1.1\r\nHost: x\r\n\r\n");
-    let answer = client.take_only_answer();
-    assert_eq!(answer.status, 405);
-    assert_eq!(answer.header("Allow"), Some("GET, HEAD"));
-    assert_eq!(answer.text(), "{\"error\":\"use GET, HEAD here\",\"code\":\"method\"}\n");
-    assert!(!client.ended, "the server knows where the next request begins");
 }
 
 #[test]

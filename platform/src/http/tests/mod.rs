@@ -18,8 +18,8 @@ use nix::errno::Errno;
 
 use harness::{Client, Timed, get};
 
-use super::reply::BODY_ROOM;
 use super::*;
+use crate::sys::buffer::TextBuffer;
 use crate::sys::poll::{Events, Poll, Token};
 
 /// The number of rows of `/list`: as many as the member table of an agent has.
@@ -47,7 +47,6 @@ const LIST: u8 = 1;
 const WAIT: u8 = 2;
 const FEED: u8 = 3;
 const TERMS: u8 = 4;
-const LOST: u8 = 5;
 
 /// The number of pages of `/terms`.
 const PAGES: u64 = 3;
@@ -62,74 +61,15 @@ impl App for Fake {
         }
     }
 
-    fn respond(&mut self, request: &Request<'_>, reply: &mut Reply<'_>) -> Next {
-        self.seen.push(request.path.into());
-        match (request.path, request.verb) {
-            ("/hello", Verb::Get) => {
-                reply.begin(StatusCode::Ok, ContentType::Text).push(b"hello\n");
-            }
-            ("/full", Verb::Get) => {
-                let page = reply.begin(StatusCode::Ok, ContentType::Text);
-                page.push(&[b'x'; BODY_ROOM]);
-            }
-            ("/echo" | "/small", Verb::Post) => {
-                let page = reply.begin(StatusCode::Ok, ContentType::Json);
-                page.number(request.body.len() as u64);
-                page.push(b" ");
-                page.push(&request.body[..request.body.len().min(100)]);
-            }
-            ("/list", Verb::Get) => {
-                let page = reply.begin(StatusCode::Ok, ContentType::Text);
-                return Self::list(0, page);
-            }
-            ("/wait", Verb::Get) => return self.wait(reply),
-            ("/long-term", Verb::Get) => {
-                reply.set_basis(self.basis());
-                let text = format!("term {}{}the end\n", self.term, " ".repeat(BODY_ROOM - 20));
-                reply.begin(StatusCode::Ok, ContentType::Text).push(text.as_bytes());
-            }
-            ("/terms", Verb::Get) => {
-                reply.begin(StatusCode::Ok, ContentType::Text);
-                return self.terms(0, reply);
-            }
-            ("/busy", Verb::Get) => {
-                reply.error(StatusCode::Busy, ContentType::Text, &"no room");
-            }
-            ("/lost", Verb::Get) => {
-                reply.begin(StatusCode::Ok, ContentType::Text).push(b"begin\n");
-                return Next::More(cursor(LOST, 0));
-            }
-            ("/feed", Verb::Get) => {
-                reply.begin(StatusCode::Ok, ContentType::Text).push(b"begin\n");
-                return Next::Wait(cursor(FEED, 0), Instant::FAR_FUTURE);
-            }
-            ("/escape", Verb::Get) => {
-                let what = "no `\u{1b}[2J\r\nü\u{85}`";
-                reply.error(StatusCode::BadRequest, ContentType::Text, &what);
-            }
-            ("/hello" | "/list" | "/wait", _) => {
-                reply.wrong_method(ContentType::Json, "GET, HEAD");
-            }
-            _ => reply.error(StatusCode::NotFound, ContentType::Json, &"no such path"),
-        }
-        Next::Done
-    }
-
-    fn resume(&mut self, request: &Request<'_>, cursor: Cursor, reply: &mut Reply<'_>) -> Next {
-        assert!(self.seen.iter().any(|path| path == request.path), "the request is known");
-        match cursor.kind {
-            LIST => Self::list(cursor.at, reply.page()),
-            WAIT => {
-                reply.set_cursor_if_unsent(cursor);
-                self.wait(reply)
-            }
-            TERMS => self.terms(cursor.at, reply),
-            LOST => Next::Lost,
-            FEED => {
-                reply.page().push(b"more\n");
-                if self.open { Next::Done } else { Next::Wait(cursor, Instant::FAR_FUTURE) }
-            }
-            _ => unreachable!("the application never returned this cursor"),
+    fn respond(
+        &mut self,
+        request: &Request<'_>,
+        cursor: Option<Cursor>,
+        reply: &mut Reply<'_>,
+    ) -> Next {
+        match cursor {
+            None => self.begin(request, reply),
+            Some(cursor) => self.resume(request, cursor, reply),
         }
     }
 
@@ -146,21 +86,83 @@ impl App for Fake {
 }
 
 fn cursor(kind: u8, at: u64) -> Cursor {
-    Cursor { kind, mask: 0, at }
+    Cursor { kind, at, ..Cursor::default() }
 }
 
 /// The longest time that `/wait` waits.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Fake {
+    fn begin(&mut self, request: &Request<'_>, reply: &mut Reply<'_>) -> Next {
+        self.seen.push(request.path.into());
+        match (request.path, request.verb) {
+            ("/hello", Verb::Get) => {
+                reply.begin(StatusCode::Ok, ContentType::Text).push(b"hello\n");
+            }
+            ("/full", Verb::Get) => {
+                let page = reply.begin(StatusCode::Ok, ContentType::Text);
+                page.push(&[b'x'; reply::BODY_ROOM]);
+            }
+            ("/echo" | "/small", Verb::Post) => {
+                let page = reply.begin(StatusCode::Ok, ContentType::Json);
+                page.number(request.body.len() as u64);
+                page.push(b" ");
+                page.push(&request.body[..request.body.len().min(100)]);
+            }
+            ("/list", Verb::Get) => {
+                let page = reply.begin(StatusCode::Ok, ContentType::Text);
+                return Self::list(0, page);
+            }
+            ("/wait", Verb::Get) => return self.wait(reply),
+            ("/long-term", Verb::Get) => {
+                reply.set_basis(self.basis());
+                let text = format!("term {}{}the end\n", self.term, " ".repeat(PAGE_BYTES - 300));
+                reply.begin(StatusCode::Ok, ContentType::Text).push(text.as_bytes());
+            }
+            ("/terms", Verb::Get) => {
+                reply.begin(StatusCode::Ok, ContentType::Text);
+                return self.terms(0, reply);
+            }
+            ("/busy", Verb::Get) => {
+                reply.error(StatusCode::Busy, ContentType::Text, &"no room");
+            }
+            ("/feed", Verb::Get) => {
+                reply.begin(StatusCode::Ok, ContentType::Text).push(b"begin\n");
+                return Next::Wait(cursor(FEED, 0), Instant::FAR_FUTURE);
+            }
+            ("/escape", Verb::Get) => {
+                let what = "no `\u{1b}[2J\r\nü\u{85}`";
+                reply.error(StatusCode::BadRequest, ContentType::Text, &what);
+            }
+            _ => reply.error(StatusCode::NotFound, ContentType::Json, &"no such path"),
+        }
+        Next::Done
+    }
+
+    fn resume(&mut self, request: &Request<'_>, cursor: Cursor, reply: &mut Reply<'_>) -> Next {
+        assert!(self.seen.iter().any(|path| path == request.path), "the request is known");
+        match cursor.kind {
+            LIST => Self::list(cursor.at, reply.page()),
+            WAIT => {
+                reply.set_cursor_if_unsent(cursor);
+                self.wait(reply)
+            }
+            TERMS => self.terms(cursor.at, reply),
+            FEED => {
+                reply.page().push(b"more\n");
+                if self.open { Next::Done } else { Next::Wait(cursor, Instant::FAR_FUTURE) }
+            }
+            _ => unreachable!("the application never returned this cursor"),
+        }
+    }
+
     fn list(mut at: u64, page: &mut TextBuffer<'_>) -> Next {
         while at < ROWS {
-            let mark = page.mark();
-            page.number(at);
-            page.push(b" is a row about as long as a row in a list of members\n");
-            if !page.keep(mark) {
+            if page.len() >= PAGE_BYTES {
                 return Next::More(cursor(LIST, at));
             }
+            page.number(at);
+            page.push(b" is a row about as long as a row in a list of members\n");
             at += 1;
         }
         Next::Done

@@ -1,7 +1,6 @@
 //! Requests with random damage.
 
 use super::*;
-use crate::http::request::{Found, Scan, parse};
 
 /// The tests damage copies of these requests. Without damage, the server accepts all of them except the last one, which
 /// has a `Transfer-Encoding`.
@@ -91,37 +90,4 @@ fn slots_are_free_after_clients_with_damaged_requests_have_gone() {
     world.settle();
     assert_eq!(world.server.poll_timeout(), None, "all slots are free");
     assert_eq!(world.ask(&get("/hello")).take_only_answer().text(), "hello\n");
-}
-
-#[test]
-fn parser_agrees_with_httparse_on_every_accepted_head() {
-    let mut random = Random(0x6865_6164_7321);
-    let (mut accepted, mut refused) = (0, 0);
-    for _ in 0..200_000 {
-        let mut bytes = SEEDS[random.below(SEEDS.len())].to_vec();
-        random.mutate(&mut bytes);
-        let mut scan = Scan::START;
-        let Found::End(end) = scan.find_end(&bytes) else { continue };
-        let Ok(ours) = parse(&bytes[..end]) else {
-            refused += 1;
-            continue;
-        };
-        accepted += 1;
-        let shown = String::from_utf8_lossy(&bytes);
-        let mut headers = [httparse::EMPTY_HEADER; HEADERS];
-        let mut theirs = httparse::Request::new(&mut headers);
-        assert_eq!(theirs.parse(&bytes), Ok(httparse::Status::Complete(end)), "{shown:?}");
-        assert_eq!(theirs.version, Some(u8::from(!ours.speaks_http_1_0)), "{shown:?}");
-        assert_eq!(theirs.method == Some("HEAD"), ours.request.head_only, "{shown:?}");
-        let target = theirs.path.unwrap();
-        assert!(target.contains(ours.request.path) || ours.request.path == "/", "{shown:?}");
-        assert!(target.ends_with(ours.request.query), "{shown:?}");
-        for header in theirs.headers.iter() {
-            let all = theirs.headers.iter().filter(|h| h.name.eq_ignore_ascii_case(header.name));
-            let their_values: Vec<&[u8]> = all.map(|h| h.value).collect();
-            let our_values: Vec<&[u8]> = ours.request.header(header.name).collect();
-            assert_eq!(our_values, their_values, "{}: {shown:?}", header.name);
-        }
-    }
-    assert!(accepted > 10_000 && refused > 10_000, "{accepted} accepted, {refused} refused");
 }

@@ -11,6 +11,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use nix::fcntl::{Flock, FlockArg};
 
 use super::*;
+use crate::sys::bind::{self, Access, BindError, UnixSocket};
+use crate::sys::socket::Socket;
+
+impl Listener for UnixSocket {
+    fn accept(&self) -> Result<Socket, Errno> {
+        self.accept()
+    }
+}
 
 /// A new directory, which is removed at the end of the test.
 struct Scratch(PathBuf);
@@ -38,7 +46,7 @@ impl Drop for Scratch {
 
 fn bind_unix(path: &Path, mode: u32) -> Result<UnixSocket, BindError> {
     let path = CString::new(path.as_os_str().as_bytes()).unwrap();
-    super::bind_unix(&path, Access { mode, group: None })
+    bind::bind_unix(&path, Access { mode, group: None })
 }
 
 #[test]

@@ -4,7 +4,7 @@ use midge::seal::SESSION_BYTES;
 use midge::{Duration, Instant, Node};
 use nix::errno::Errno;
 
-use crate::api::TrueTime;
+use crate::clock::TrueTime;
 use crate::sys::os::fill_random;
 
 /// While a node gets no answers from other members, it starts a new session this often.

@@ -29,7 +29,7 @@ use midge::{Duration, Instant, Member, Node};
 use nix::errno::Errno;
 
 use change::Step;
-pub(crate) use change::{Change, EXCLUDED, End, Excluded, Objection, Objections, Wish};
+pub(crate) use change::{Change, End, Excluded, Objection, Objections, Wish};
 pub use choice::{Choice, Version};
 use contact::Contact;
 pub use question::{Question, Report};

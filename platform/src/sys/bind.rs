@@ -17,7 +17,6 @@ use nix::sys::socket::{AddressFamily, Backlog, SockType, UnixAddr, listen};
 use nix::sys::stat::{Mode, fchmod};
 use nix::unistd::{Gid, chown, unlink};
 
-use super::listener::Listener;
 use crate::sys::files::{FileId, read_metadata};
 use crate::sys::os::Reason;
 use crate::sys::poll::errno;
@@ -25,7 +24,7 @@ use crate::sys::socket::{CPath, PATH_BYTES, Socket};
 
 /// A listening Unix socket. Dropping it removes its file, unless another socket has replaced this file.
 #[derive(Debug)]
-pub struct UnixSocket {
+pub(crate) struct UnixSocket {
     listener: Socket,
     path: CPath,
     file: FileId,
@@ -38,7 +37,7 @@ const LOCK_SUFFIX: &[u8] = b".lock";
 
 /// Why the socket could not be made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum BindError {
+pub(crate) enum BindError {
     /// Another process listens at the path, or is about to.
     InUse,
     /// The path is a directory.
@@ -77,11 +76,11 @@ impl core::error::Error for BindError {}
 
 /// Which users may connect.
 #[derive(Clone, Copy, Debug)]
-pub struct Access {
+pub(crate) struct Access {
     /// The mode of the socket's file.
-    pub mode: u32,
+    pub(crate) mode: u32,
     /// The number of the file's group; `None` lets the system choose.
-    pub group: Option<u32>,
+    pub(crate) group: Option<u32>,
 }
 
 /// Listens at `path`, whose directory must exist. If an agent has ended and left its socket there, the new socket
@@ -89,7 +88,7 @@ pub struct Access {
 ///
 /// # Errors
 /// [`BindError`] lists the reasons. Its text does not contain the path.
-pub fn bind_unix(path: &CStr, access: Access) -> Result<UnixSocket, BindError> {
+pub(crate) fn bind_unix(path: &CStr, access: Access) -> Result<UnixSocket, BindError> {
     // With a wrong path, this call fails before a lock file is created.
     find_stale(path)?;
     let lock = lock(path)?;
@@ -103,6 +102,10 @@ pub fn bind_unix(path: &CStr, access: Access) -> Result<UnixSocket, BindError> {
 }
 
 impl UnixSocket {
+    pub(crate) fn accept(&self) -> Result<Socket, Errno> {
+        self.listener.accept()
+    }
+
     /// If somebody has removed the file of this socket, returns a new socket at the same path.
     ///
     /// # Errors
@@ -218,12 +221,6 @@ impl Drop for UnixSocket {
         if file_id(path) == Ok(self.file) {
             let _ = unlink(path);
         }
-    }
-}
-
-impl Listener for UnixSocket {
-    fn accept(&self) -> Result<Socket, Errno> {
-        self.listener.accept()
     }
 }
 

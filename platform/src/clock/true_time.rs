@@ -1,78 +1,18 @@
-//! The bounded clock of the agent, and `GET /v1/clock`, which shows it.
+//! The bounded clock of a node, with its last reading.
 
 use core::fmt;
 
 use log::Level;
-use midge::clockbound::{Bounded, ClockError, SegmentError};
+use midge::clockbound::{Bounded, ClockError, Segment, SegmentError};
 use midge::council::Constants;
 use midge::{Node, TimeWindow};
 use nix::errno::Errno;
 
-use super::Api;
-use crate::clock::disruptions::{Disruption, Disruptions, Signs};
-use crate::clock::monotonic::now_and_slept;
-use crate::clock::{Cause, Clock, Trouble};
-use crate::http::{
-    ContentType, Reply, Request, StatusCode, TextBuffer, Values, fill, fill_form, none, show,
-};
-use crate::sys::logger::{say, write_date};
+use super::disruptions::{Disruption, Disruptions, Signs};
+use super::{Cause, Clock, Trouble};
+use crate::sys::logger::say;
+use crate::sys::monotonic::now_and_slept;
 use crate::sys::os;
-
-const NS_PER_S: i64 = 1_000_000_000;
-const NS_PER_MS: u64 = 1_000_000;
-
-/// The first part of the answer of `/v1/clock`. The answer of `/v1/status` has this part, too. The template for text
-/// comes before the `|`, and the one for JSON after it (see [`fill_form`]).
-const HEAD: &str = "\
-!u$a
-source       !s
-bound        !b
-trouble      !t
-|{\"status\":!u,\"source\":!s,\"bound_ns\":!b,\"trouble\":!t";
-
-/// The part about leases. `midge clock --segment` does not print it. In `$ba drift`, the placeholder is `$b`, and the
-/// text is "a drift" or "true time, and on a drift".
-const LEASES: &str = "\
-leases       rest on $ba drift of #a ppm at most
-|,\"leases\":$c,\"max_drift_ppm\":#a";
-
-/// Replaces [`LEASES`] if the bound is too large for leases.
-const LEASES_WITHOUT_BOUND: &str = "\
-leases       rest on a drift of #a ppm at most; leases use true time only if its bound is #c ms or less
-|,\"leases\":$c,\"max_drift_ppm\":#a";
-
-/// Replaces [`LEASES`] if the node requires a bounded clock, and has none that leases can use.
-const NO_LEASES: &str = "\
-leases       none: this node neither votes nor leads without a bound of #c ms or less
-|,\"leases\":$c,\"max_drift_ppm\":#a";
-
-/// If the machine has no ClockBound, the text of `/v1/status` has one of these lines instead of the parts above. The
-/// second line is for nodes that require a bounded clock.
-const NO_CLOCKBOUND: [&str; 2] = [
-    "no ClockBound; leases rest on a drift of #a ppm at most\n",
-    "no ClockBound; without it, this node neither votes nor leads\n",
-];
-
-/// The last part of the answer of `/v1/clock`. The answer of `/v1/status` does not have this part.
-const MORE: &str = "\
-earliest     !e
-latest       !l
-width        !w
-age          !a
-layout       #b
-marker       !m
-|,\"earliest\":!e,\"latest\":!l,\"earliest_unix_ns\":!f,\"latest_unix_ns\":!g,\"width_ns\":!w,\
-\"age_ns\":!a,\"layout\":#b,\"disruption_marker\":!m}\n";
-
-/// The texts for the placeholders `$a`, `$b` and `$c`.
-const WORDS: [[&str; 3]; 3] = [
-    // There is no bound.
-    [", time is unbounded", "", "monotonic"],
-    // Leases can use the bound.
-    ["", "true time, and on ", "true_time"],
-    // The bound is too large for leases.
-    ["", "", "monotonic"],
-];
 
 /// The bounded clock with its last reading.
 #[derive(Debug)]
@@ -82,15 +22,15 @@ pub struct TrueTime<'p> {
     /// The drift limit in the agent's options. Leases rely on it until the node has a council.
     own_drift_ppm: u32,
     /// The drift limit that leases rely on, parts per million; 0 if there are no leases.
-    max_drift_ppm: u32,
+    pub(crate) max_drift_ppm: u32,
     /// The width of the widest window that leases can use, nanoseconds.
-    widest_ns: u64,
+    pub(crate) widest_ns: u64,
     /// The user has named the segment (`--clockbound PATH`).
     is_named: bool,
     /// The node votes and leads only with a bounded clock.
     pub(crate) is_required: bool,
     /// Whether the log has the warning that the `VMClock` cannot be read.
-    pub(super) has_warned: bool,
+    pub(crate) has_warned: bool,
     disruptions: Disruptions,
     disruption_count: u32,
     /// The gravest disruption since [`take_disruption`](Self::take_disruption).
@@ -244,98 +184,27 @@ impl<'p> TrueTime<'p> {
     }
 
     /// The greatest possible error of the last reading, nanoseconds.
-    pub(super) fn bound_ns(&self) -> Option<u64> {
+    pub(crate) fn bound_ns(&self) -> Option<u64> {
         self.usable().map(|bounded| bounded.bound_ns as u64)
     }
 
-    pub(crate) fn write_all(&self, page: &mut TextBuffer<'_>, in_json: bool) {
-        page.push(if in_json { b"" } else { b"status       " });
-        self.write(page, in_json, true);
+    /// The age of the daemon's last measurement; `None` without a reading.
+    pub(crate) fn age_ns(&self) -> Option<u64> {
+        self.reading.as_ref().ok().map(|bounded| bounded.age_ns as u64)
     }
 
-    /// Writes the state of the clock. Without `all`, writes only the part for `/v1/status`.
-    pub(super) fn write(&self, page: &mut TextBuffer<'_>, in_json: bool, all: bool) {
-        let (words, leases) = match self.usable() {
-            None if self.is_required => (0, NO_LEASES),
-            None => (0, LEASES),
-            Some(bounded) if bounded.window.width_ns() <= self.widest_ns => (1, LEASES),
-            Some(_) if self.is_required => (2, NO_LEASES),
-            Some(_) => (2, LEASES_WITHOUT_BOUND),
-        };
-        let texts = &WORDS[words];
-        let layout = self.clock.segment().map_or(0, |segment| segment.layout.number().into());
-        let numbers = &[self.max_drift_ppm.into(), layout, self.widest_ns / 2 / NS_PER_MS];
-        let write =
-            |page: &mut TextBuffer<'_>, what, in_json| self.write_value(page, what, in_json);
-        let values = Values { numbers, texts, write: &write };
-        let is_absent = self.is_missing() && self.source().is_none() && !self.is_named;
-        if is_absent && !all && !in_json {
-            return fill(page, false, NO_CLOCKBOUND[usize::from(self.is_required)], &values);
-        }
-        fill_form(page, in_json, HEAD, &values);
-        if self.max_drift_ppm > 0 {
-            fill_form(page, in_json, leases, &values);
-        }
-        if all {
-            fill_form(page, in_json, MORE, &values);
-        }
+    pub(crate) fn segment(&self) -> Option<&Segment> {
+        self.clock.segment()
     }
 
-    /// Writes the value for the placeholder `!` with the letter `what`.
-    fn write_value(&self, page: &mut TextBuffer<'_>, what: u8, in_json: bool) {
-        let number = match what {
-            b'u' | b's' | b't' => return self.write_word(page, what, in_json),
-            b'a' => self.reading.ok().map(|bounded| bounded.age_ns as u64),
-            b'm' => {
-                let segment = self.clock.segment().filter(|segment| segment.disruption_support);
-                segment.map(|segment| segment.disruption_marker)
-            }
-            _ => self.usable().map(|bounded| match what {
-                b'b' => bounded.bound_ns as u64,
-                b'w' => bounded.window.width_ns(),
-                b'e' | b'f' => bounded.window.earliest_ns() as u64,
-                _ => bounded.window.latest_ns() as u64,
-            }),
-        };
-        match number {
-            Some(number) => show(page, in_json, &Shown { what, in_json, number }),
-            None => none(page, in_json),
-        }
+    /// Whether the bound is small enough for leases.
+    pub(crate) fn suits_leases(&self) -> bool {
+        self.window().is_some_and(|window| window.width_ns() <= self.widest_ns)
     }
 
-    fn write_word(&self, page: &mut TextBuffer<'_>, what: u8, in_json: bool) {
-        let word = if what == b'u' { Some(self.status()) } else { self.source() };
-        match (self.trouble(), word) {
-            (Some(trouble), _) if what == b't' => show(page, in_json, &trouble),
-            (_, Some(word)) if what != b't' => show(page, in_json, &word),
-            _ => none(page, in_json),
-        }
-    }
-}
-
-/// A number of the clock. The letter of its placeholder decides its format.
-pub(super) struct Shown {
-    pub(super) what: u8,
-    pub(super) in_json: bool,
-    /// The bits of an `i64` or a `u64`.
-    pub(super) number: u64,
-}
-
-impl fmt::Display for Shown {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let number = self.number;
-        match self.what {
-            // `e` and `l` are dates as in RFC 3339; `f` and `g` are the same instants as numbers.
-            b'e' | b'l' => {
-                write_date(f, (number as i64).div_euclid(NS_PER_S));
-                write!(f, ".{:09}Z", (number as i64).rem_euclid(NS_PER_S))
-            }
-            b'f' | b'g' => (number as i64).fmt(f),
-            b'a' | b'b' | b'w' if !self.in_json => {
-                write!(f, "{}.{:06} ms", number / NS_PER_MS, number % NS_PER_MS)
-            }
-            _ => number.fmt(f),
-        }
+    /// The machine has no ClockBound, and the user has not said that it has.
+    pub(crate) fn is_absent(&self) -> bool {
+        self.is_missing() && self.source().is_none() && !self.is_named
     }
 }
 
@@ -356,7 +225,7 @@ impl fmt::Display for TrueTime<'_> {
     }
 }
 
-pub(super) fn remedy(trouble: &Trouble<'_>) -> &'static str {
+pub(crate) fn remedy(trouble: &Trouble<'_>) -> &'static str {
     match trouble.cause {
         _ if trouble.is_vm_clock => {
             "the segment needs this device: make it readable for this user; in a container, mount it; \
@@ -378,17 +247,5 @@ pub(super) fn remedy(trouble: &Trouble<'_>) -> &'static str {
             "if this persists, restart the ClockBound daemon, or run midge in its time namespace"
         }
         Cause::Segment(_) | Cause::Clock(_) => "if this persists, restart the ClockBound daemon",
-    }
-}
-
-impl<const N: usize> Api<'_, N> {
-    pub(super) fn clock(&mut self, _: &Request<'_>, content: ContentType, reply: &mut Reply<'_>) {
-        let time = &mut *self.true_time;
-        time.update_node(self.node);
-        if time.reading.is_err() {
-            return reply.error(StatusCode::NoClock, content, time);
-        }
-        let page = reply.begin(StatusCode::Ok, content);
-        time.write_all(page, content != ContentType::Text);
     }
 }

@@ -5,22 +5,18 @@ use core::fmt;
 use heapless::String;
 use log::Level;
 use midge::event::{Change, Event};
-use midge::limits::{NAME_BYTES, SHORT_TAGS_BYTES, TAGS_BYTES};
+use midge::limits::{NAME_BYTES, SHORT_TAGS_BYTES};
 use midge::wire::{LongDetails, Refusal};
 use midge::words::line;
 use midge::{Address, Incarnation, Member, Node, State};
+use serde::{Serialize, Serializer};
 
-use crate::api::{TrueTime, members};
-use crate::clock::Trouble;
-use crate::http::json::Object;
-use crate::http::{TextBuffer, Values, fill, none};
+use crate::clock::{Trouble, TrueTime};
 use crate::services::locks::{LockChange, LockReport};
 use crate::state::council_file::Trouble as DiskTrouble;
-use crate::sys::text::{Quoted, cut};
-
-/// The length of the longest event as JSON, in bytes. JSON escapes can double the length of names and tags. Only
-/// control characters have longer escapes, and names and tags contain no such characters.
-pub const JSON_BYTES: usize = 2 * (NAME_BYTES + TAGS_BYTES) + 512;
+use crate::sys::buffer::TextBuffer;
+use crate::sys::json::{Id, Tags, Text};
+use crate::sys::text::Quoted;
 
 /// Defines [`Kind`], and `LINES` with a line for each kind. One text takes less memory than a table of texts.
 macro_rules! kinds {
@@ -28,8 +24,7 @@ macro_rules! kinds {
         /// What happened. Some kinds have the same name in the API. In the log, different notes follow this name.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[repr(u8)]
-        #[non_exhaustive]
-        pub enum Kind {
+        pub(crate) enum Kind {
             $($(#[$what_happened])* $kind,)*
         }
 
@@ -149,11 +144,11 @@ impl Kind {
     fn name_and_note(self) -> (&'static str, &'static str) {
         let line = line(LINES, self as usize);
         let line = line.trim_prefix('!');
-        cut(line, b' ').unwrap_or((line, ""))
+        line.split_once(' ').unwrap_or((line, ""))
     }
 
     /// The name in the API.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         self.name_and_note().0
     }
 
@@ -166,7 +161,7 @@ impl Kind {
 /// zero, as [`EventRecord::EMPTY`] needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
-pub enum Value {
+pub(crate) enum Value {
     /// The value is not known.
     Unknown,
     /// A number.
@@ -214,33 +209,33 @@ impl Detail {
 
 /// A member at the time of an event.
 #[derive(Clone, Debug)]
-pub struct Snapshot {
+pub(crate) struct Snapshot {
     /// Its address; [`Address::NONE`] if the event is about no member.
-    pub address: Address,
+    pub(crate) address: Address,
     /// Its state.
-    pub state: State,
+    pub(crate) state: State,
     /// Its incarnation.
-    pub incarnation: Incarnation,
+    pub(crate) incarnation: Incarnation,
     /// Its id; 0 if none is known.
-    pub id: u64,
+    pub(crate) id: u64,
     /// Its name; empty if not known.
-    pub name: String<NAME_BYTES>,
+    pub(crate) name: String<NAME_BYTES>,
     /// Its first tags, `key=value` separated by commas, up to 128 bytes; empty if not known.
     /// [`Events::tags`](super::Events::tags) returns all tags.
-    pub tags: String<SHORT_TAGS_BYTES>,
+    pub(crate) tags: String<SHORT_TAGS_BYTES>,
 }
 
 /// An event with its time.
 #[derive(Clone, Debug)]
-pub struct EventRecord {
+pub(crate) struct EventRecord {
     /// The number of the event. The first one after the start of the agent has the number 1.
-    pub seq: u64,
+    pub(crate) seq: u64,
     /// The time, Unix milliseconds.
-    pub time_ms: u64,
+    pub(crate) time_ms: u64,
     /// What happened.
-    pub kind: Kind,
+    pub(crate) kind: Kind,
     /// The member that the event is about.
-    pub member: Snapshot,
+    pub(crate) member: Snapshot,
     /// Whether the member has more tags than fit into `member`. [`Events`](super::Events) has the others.
     pub(super) has_more_tags: bool,
     details: [Detail; 2],
@@ -459,49 +454,92 @@ impl EventRecord {
     }
 
     /// Whether the event is about a member.
-    pub fn has_member(&self) -> bool {
+    pub(crate) fn has_member(&self) -> bool {
         self.member.address != Address::NONE
     }
 
-    /// Writes the rest of the JSON object: [`Events::json`](super::Events::json) has already written the id. `tags` are
-    /// all tags of the member. [`Values`] explains the placeholders in the template.
-    pub(super) fn write_json(&self, tags: &str, page: &mut TextBuffer<'_>) {
-        let values = Values {
-            numbers: &[self.time_ms],
-            texts: &[self.kind.name()],
-            write: &|page, what, in_json| match what {
-                b'm' if self.has_member() => self.write_member(tags, page),
-                b'd' if self.details[0].key.is_some() => self.write_details(page),
-                _ => none(page, in_json),
-            },
+    /// `tags` are all tags of the member.
+    pub(super) fn write_json(&self, id: &dyn fmt::Display, tags: &str, page: &mut TextBuffer<'_>) {
+        let Snapshot { address, state, incarnation, ref name, .. } = self.member;
+        let member = Member {
+            address,
+            state,
+            incarnation,
+            id: self.member.id,
+            name,
+            tags,
+            rtt_us: 0,
+            own: false,
         };
-        let template = ",\"event\":$a,\"time_ms\":~a,\"member\":!m,\"detail\":!d}";
-        fill(page, true, template, &values);
+        page.json(&EventFields {
+            id: Text::Of(id),
+            event: self.kind.name(),
+            time_ms: self.time_ms,
+            member: self.has_member().then(|| MemberFields::of(&member)),
+            detail: self.details[0].key.map(|_| Details(self)),
+        });
     }
+}
 
-    fn write_details(&self, page: &mut TextBuffer<'_>) {
-        let mut object = Object::open(page);
-        for Detail { key, value } in &self.details {
-            let Some(key) = key else { break };
-            match value {
-                Value::Unknown => none(object.key(key), true),
-                Value::Number(number) => object.number(key, *number),
-                Value::Flag(flag) => object.flag(key, *flag),
-                Value::Word(_) | Value::Address(_) => object.display(key, value),
-                Value::Trouble(trouble) => object.display(key, trouble),
-                Value::Disk(trouble) => object.display(key, trouble),
-                Value::Lock => object.text(key, &self.member.tags),
-            }
+/// An event in JSON.
+#[derive(Serialize)]
+struct EventFields<'a> {
+    id: Text<'a>,
+    event: &'a str,
+    time_ms: u64,
+    member: Option<MemberFields<'a>>,
+    detail: Option<Details<'a>>,
+}
+
+/// What JSON says about a member, in events and in the list of members.
+#[derive(Serialize)]
+pub(crate) struct MemberFields<'a> {
+    name: Text<'a>,
+    pub(crate) addr: Text<'a>,
+    id: Id,
+    pub(crate) state: Text<'a>,
+    epoch: u64,
+    refutation: u64,
+    tags: Tags<'a>,
+}
+
+impl<'a> MemberFields<'a> {
+    pub(crate) fn of(member: &'a Member<'_>) -> Self {
+        Self {
+            name: Text::Of(&member.name),
+            addr: Text::Of(&member.address),
+            id: Id(member.id),
+            state: Text::Of(&member.state),
+            epoch: member.incarnation.epoch,
+            refutation: member.incarnation.refutation.into(),
+            tags: Tags(member.tags),
         }
-        object.close();
     }
+}
 
-    fn write_member(&self, tags: &str, page: &mut TextBuffer<'_>) {
-        let Snapshot { address, state, incarnation, id, name, .. } = &self.member;
-        let (&address, &state, &incarnation, &id) = (address, state, incarnation, id);
-        let (rtt_us, own) = (0, false);
-        let member = Member { address, state, incarnation, id, name, tags, rtt_us, own };
-        members::member_json(page, &member, "}");
+struct Details<'a>(&'a EventRecord);
+
+impl Serialize for Details<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        #[derive(Serialize)]
+        #[serde(untagged)]
+        enum Json<'a> {
+            Number(u64),
+            Flag(bool),
+            Text(Text<'a>),
+        }
+        serializer.collect_map(self.0.details.iter().filter_map(|Detail { key, value }| {
+            let value = match value {
+                Value::Number(number) => Json::Number(*number),
+                Value::Flag(flag) => Json::Flag(*flag),
+                Value::Unknown => Json::Text(Text::Null),
+                Value::Word(_) | Value::Address(_) => Json::Text(Text::Of(value)),
+                Value::Trouble(trouble) => Json::Text(Text::Of(trouble)),
+                Value::Disk(trouble) => Json::Text(Text::Of(trouble)),
+                Value::Lock => Json::Text(Text::Of(&self.0.member.tags)),
+            };
+            Some(((*key)?, value))
+        }))
     }
 }
 

@@ -1,35 +1,33 @@
 //! The last events of the agent, for the log, the API and the programs of `--on-event`.
 //!
-//! - [`record`]: one event, as text and as JSON
-//! - `stream`: `GET /v1/events`
-//!
 //! The id of an event is `LIFE-SEQ`. `LIFE` is a random number that the agent draws when it starts. `SEQ` counts the
 //! events since then. A client sends the last id that it has, and gets the later events. After a restart of the agent,
 //! the client first gets the event `lost`.
 
-pub mod record;
+mod record;
 
-mod stream;
+use core::fmt::{self, Display};
 
 use midge::limits::TAGS_BYTES;
 use midge::wire::LongDetails;
 use midge::{Event, Node};
 
-use super::TrueTime;
-use crate::http::TextBuffer;
+use crate::clock::TrueTime;
 use crate::services::locks::LockReport;
 use crate::state::council_file::Trouble;
+use crate::sys::buffer::TextBuffer;
 use crate::sys::os;
-use crate::sys::text::{cut, parse_hex, parse_number};
+use crate::sys::text::{parse_hex, parse_number};
 
-pub use record::{EventRecord, Kind, Snapshot, Value};
+use record::Value;
+pub(crate) use record::{EventRecord, Kind, MemberFields, Snapshot};
 
 /// The number of events that are kept.
-pub const KEPT: usize = 256;
+pub(crate) const KEPT: usize = 256;
 
 /// The last [`KEPT`] events.
 #[derive(Debug)]
-pub struct Events {
+pub(crate) struct Events {
     life: u32,
     last: u64,
     records: [EventRecord; KEPT],
@@ -40,19 +38,9 @@ pub struct Events {
     more_tags: [heapless::String<TAGS_BYTES>; KEPT],
 }
 
-/// Where a client continues to read the events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Place {
-    /// At the event with this number. This event may not have happened yet, or may be deleted already.
-    At(u64),
-    /// The client has sent the id of an event that the agent has not had since its start. So the agent does not know
-    /// how many events the client has missed.
-    Unknown,
-}
-
 impl Events {
     /// No events; all bytes are zero.
-    pub const EMPTY: Self = Self {
+    pub(crate) const EMPTY: Self = Self {
         life: 0,
         last: 0,
         records: [EventRecord::EMPTY; KEPT],
@@ -61,24 +49,24 @@ impl Events {
     };
 
     /// Begins a new life of the agent: the ids contain this random number, and events are counted from 1.
-    pub fn begin(&mut self, life: u32) {
+    pub(crate) fn begin(&mut self, life: u32) {
         self.life = life;
         self.last = 0;
         self.leader.seq = 0;
     }
 
     /// The number of the newest event; 0 before the first.
-    pub fn last(&self) -> u64 {
+    pub(crate) fn last(&self) -> u64 {
         self.last
     }
 
     /// The number of the oldest event that is kept; 1 before the first.
-    pub fn first(&self) -> u64 {
+    pub(crate) fn first(&self) -> u64 {
         self.last.saturating_sub(KEPT as u64) + 1
     }
 
     /// The event with this number, if it is kept.
-    pub fn get(&self, seq: u64) -> Option<&EventRecord> {
+    pub(crate) fn get(&self, seq: u64) -> Option<&EventRecord> {
         (self.first()..=self.last).contains(&seq).then(|| &self.records[index(seq)])
     }
 
@@ -89,7 +77,7 @@ impl Events {
     }
 
     /// Adds an event of the node, with its Unix time in milliseconds.
-    pub fn add<const N: usize>(
+    pub(crate) fn add<const N: usize>(
         &mut self,
         node: &Node<N>,
         event: &Event,
@@ -114,7 +102,11 @@ impl Events {
 
     /// All tags of the event's member, or only the first ones if the event is no longer kept. `space` is a buffer for
     /// them.
-    pub fn tags<'t>(&self, record: &'t EventRecord, space: &'t mut [u8; TAGS_BYTES]) -> &'t str {
+    pub(crate) fn tags<'t>(
+        &self,
+        record: &'t EventRecord,
+        space: &'t mut [u8; TAGS_BYTES],
+    ) -> &'t str {
         let first = &record.member.tags;
         if !record.has_more_tags || self.get(record.seq).is_none() {
             return first;
@@ -128,14 +120,14 @@ impl Events {
     }
 
     /// Adds an event about the state of the clock.
-    pub fn add_clock(&mut self, time: &TrueTime<'static>, time_ms: u64) -> &EventRecord {
+    pub(crate) fn add_clock(&mut self, time: &TrueTime<'static>, time_ms: u64) -> &EventRecord {
         let record = self.next(time_ms);
         record.set_clock(time);
         record
     }
 
     /// Adds an event that says whether this node can vote. While its disk has `trouble`, the node cannot vote.
-    pub fn add_disk(&mut self, trouble: Option<Trouble>, time_ms: u64) -> &EventRecord {
+    pub(crate) fn add_disk(&mut self, trouble: Option<Trouble>, time_ms: u64) -> &EventRecord {
         let record = self.next(time_ms);
         record.set_disk(trouble);
         record
@@ -157,21 +149,21 @@ impl Events {
         record
     }
 
-    /// Where a client continues after the event with this id; `None` if the text is not an id. With the id `0`, the
-    /// client begins at the oldest event that is kept.
-    pub fn after(&self, id: &str) -> Option<Place> {
+    /// The number of the event after the one with this id; for the id `0`, that of the oldest one. It is 0 for an id of
+    /// another life, and `None` if the text is no id.
+    pub(crate) fn after(&self, id: &str) -> Option<u64> {
         if id == "0" {
-            return Some(Place::At(self.first()));
+            return Some(self.first());
         }
-        let (life, seq) = cut(id, b'-')?;
+        let (life, seq) = id.split_once('-')?;
         let (life, seq) = (parse_hex(life)?, parse_number(seq.as_bytes())?);
         let is_known = life == u64::from(self.life) && seq <= self.last;
-        Some(if is_known { Place::At(seq + 1) } else { Place::Unknown })
+        Some(if is_known { seq + 1 } else { 0 })
     }
 
     /// Makes the event `lost`, which tells a client that it has missed events. `count` is their number, if it is known.
     /// A client that sends the id of this event continues at the oldest event that is kept.
-    pub fn lost(&self, count: Option<u64>) -> EventRecord {
+    pub(crate) fn lost(&self, count: Option<u64>) -> EventRecord {
         let first = self.first();
         let mut record = EventRecord::EMPTY;
         record.seq = first - 1;
@@ -181,19 +173,14 @@ impl Events {
         record
     }
 
-    /// Writes the id of an event.
-    pub fn id(&self, record: &EventRecord, page: &mut TextBuffer<'_>) {
-        page.hex(u64::from(self.life), 8);
-        page.push(b"-");
-        page.number(record.seq);
+    pub(crate) fn id(&self, record: &EventRecord) -> impl Display {
+        let (life, seq) = (self.life, record.seq);
+        fmt::from_fn(move |f| write!(f, "{life:08x}-{seq}"))
     }
 
-    /// Writes an event as a JSON object of at most [`record::JSON_BYTES`], without a line break.
-    pub fn json(&self, record: &EventRecord, page: &mut TextBuffer<'_>) {
-        page.push(b"{\"id\":\"");
-        self.id(record, page);
-        page.push(b"\"");
-        record.write_json(self.tags(record, &mut [0; TAGS_BYTES]), page);
+    /// Writes an event as a JSON object, without a line break.
+    pub(crate) fn json(&self, record: &EventRecord, page: &mut TextBuffer<'_>) {
+        record.write_json(&self.id(record), self.tags(record, &mut [0; TAGS_BYTES]), page);
     }
 }
 

@@ -2,6 +2,8 @@
 
 use core::fmt::{self, NumBuffer};
 
+use serde::Serialize;
+
 /// A text that is being written. When a part does not fit, the buffer drops that part and all later ones, until
 /// [`keep`](Self::keep) or [`clear`](Self::clear) is called.
 #[derive(Debug)]
@@ -10,10 +12,6 @@ pub struct TextBuffer<'a> {
     len: usize,
     overfull: bool,
 }
-
-/// A length to which [`TextBuffer::keep`] can cut the text.
-#[derive(Clone, Copy, Debug)]
-pub struct Mark(usize);
 
 impl<'a> TextBuffer<'a> {
     /// Makes an empty text in these bytes.
@@ -60,9 +58,43 @@ impl<'a> TextBuffer<'a> {
         }
     }
 
-    /// Replaces each word that may contain a key.
-    pub(super) fn hide_keys(&mut self) {
-        self.len = crate::sys::redact::hide_keys(&mut self.bytes[..self.len]);
+    /// If some text did not fit, cuts the text back to `len`. Returns whether all text fitted.
+    pub(crate) fn keep(&mut self, len: usize) -> bool {
+        if self.overfull {
+            self.len = len;
+        }
+        !core::mem::take(&mut self.overfull)
+    }
+
+    /// Removes the last bytes.
+    pub(crate) fn take_back(&mut self, count: usize) {
+        self.len = self.len.saturating_sub(count);
+    }
+
+    /// Appends a value as JSON.
+    pub(crate) fn json(&mut self, value: &impl Serialize) {
+        let written = serde_json_core::to_slice(value, self.free_space());
+        self.advance(written.ok());
+    }
+
+    /// Appends the fields and the closing brace of a struct to an object that is still open.
+    pub(crate) fn json_fields(&mut self, fields: &impl Serialize) {
+        let start = self.len;
+        self.json(fields);
+        if let Some(brace) = self.bytes.get_mut(start) {
+            *brace = b',';
+        }
+    }
+
+    #[inline(never)]
+    fn free_space(&mut self) -> &mut [u8] {
+        if self.overfull { &mut [] } else { &mut self.bytes[self.len..] }
+    }
+
+    #[inline(never)]
+    fn advance(&mut self, count: Option<usize>) {
+        self.len += count.unwrap_or(0);
+        self.overfull |= count.is_none();
     }
 
     /// Appends a number in decimal.
@@ -91,21 +123,6 @@ impl<'a> TextBuffer<'a> {
         for _ in 0..count {
             self.push(b" ");
         }
-    }
-
-    /// The present length.
-    pub fn mark(&self) -> Mark {
-        Mark(self.len)
-    }
-
-    /// If some text did not fit, cuts the text back to `mark`. Returns whether all text fitted.
-    pub fn keep(&mut self, mark: Mark) -> bool {
-        if self.overfull {
-            self.len = mark.0;
-            self.overfull = false;
-            return false;
-        }
-        true
     }
 }
 

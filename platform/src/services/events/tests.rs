@@ -6,7 +6,7 @@ use midge::{Address, Config, Duration, Incarnation, Instant, State};
 use serde_json::{Value as Json, json};
 
 use super::*;
-use crate::api::TrueTime;
+use crate::clock::TrueTime;
 
 const OWN: Address = Address::v4([10, 0, 0, 1], 6434);
 const OTHER: Address = Address::v4([10, 0, 0, 2], 6434);
@@ -30,7 +30,7 @@ fn new_events() -> Box<Events> {
 }
 
 fn json_text(events: &Events, record: &EventRecord) -> String {
-    let mut space = [0; record::JSON_BYTES];
+    let mut space = [0; crate::programs::children::INPUT_BYTES];
     let mut page = TextBuffer::new(&mut space);
     events.json(record, &mut page);
     assert!(!page.is_overfull());
@@ -283,8 +283,8 @@ fn event_has_all_tags_that_the_member_had() {
 fn newest_events_are_found_by_their_ids() {
     let (node, mut events) = (node(), new_events());
     assert_eq!((events.first(), events.last()), (1, 0));
-    assert_eq!(events.after("0"), Some(Place::At(1)));
-    assert_eq!(events.after("5f3a9c01-0"), Some(Place::At(1)));
+    assert_eq!(events.after("0"), Some(1));
+    assert_eq!(events.after("5f3a9c01-0"), Some(1));
     assert!(events.get(0).is_none() && events.get(1).is_none());
     // The test adds 266 events. `Events` keeps the last 256, so the first 10 are deleted.
     let count = KEPT as u64 + 10;
@@ -297,13 +297,13 @@ fn newest_events_are_found_by_their_ids() {
         assert_eq!(events.get(seq).unwrap().time_ms, seq);
     }
     for (id, place) in [
-        ("0", Some(Place::At(11))),
+        ("0", Some(11)),
         // This client needs event 1 next, which is deleted. So the stream first sends the event `lost`.
-        ("5f3a9c01-0", Some(Place::At(1))),
-        ("5f3a9c01-266", Some(Place::At(267))),
-        ("5F3A9C01-12", Some(Place::At(13))),
-        ("5f3a9c01-267", Some(Place::Unknown)),
-        ("5f3a9c02-12", Some(Place::Unknown)),
+        ("5f3a9c01-0", Some(1)),
+        ("5f3a9c01-266", Some(267)),
+        ("5F3A9C01-12", Some(13)),
+        ("5f3a9c01-267", Some(0)),
+        ("5f3a9c02-12", Some(0)),
         ("", None),
         ("12", None),
         ("5f3a9c01-", None),
@@ -334,7 +334,7 @@ fn event_about_lost_events_has_an_id_to_continue_from() {
     assert_eq!(lost.to_string(), "event=lost count=2");
     let json: Json = serde_json::from_str(&json_text(&events, &lost)).unwrap();
     assert_eq!((&json["id"], &json["time_ms"]), (&json!("5f3a9c01-3"), &json!(4)));
-    assert_eq!(events.after("5f3a9c01-3"), Some(Place::At(events.first())));
+    assert_eq!(events.after("5f3a9c01-3"), Some(events.first()));
 }
 
 #[test]
