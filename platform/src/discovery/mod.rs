@@ -42,6 +42,9 @@ const ANSWER_TIME: Duration = Duration::from_secs(1);
 /// The node is looked at no more often than this: a busy loop has thousands of rounds a second.
 const REVIEW: Duration = Duration::from_millis(200);
 
+/// A node that moves contacts at most this many of the members that it knew.
+const FORMER_MEMBERS: usize = 256;
+
 /// What the options say, apart from the seeds.
 #[derive(Clone, Copy)]
 pub(crate) struct Settings<'s> {
@@ -279,7 +282,9 @@ impl<'s> Discovery<'s> {
         has_room: &dyn Fn() -> bool,
     ) -> Option<Address> {
         let is_new = self.served != self.own.address();
-        if is_new {
+        let mut has_news = self.seeds.take_changed() || is_new;
+        // Nobody leads until the voters have found each other, so no new list of peers may displace them.
+        if is_new || has_news && self.need == Need::Urgent {
             self.served = self.own.address();
             let record = node.record();
             for voter in record.state.configuration.voters().filter(|voter| voter.id != record.node)
@@ -287,7 +292,6 @@ impl<'s> Discovery<'s> {
                 self.seeds.remember(voter.address);
             }
         }
-        let mut has_news = self.seeds.take_changed() || is_new;
         if has_news || now >= self.next_review {
             self.next_review = now + REVIEW;
             self.review(now, node);
@@ -344,7 +348,7 @@ impl<'s> Discovery<'s> {
             .members(0)
             .map(|(_, member)| member)
             .filter(|it| !it.own && it.state != State::Left);
-        members.for_each(|member| self.seeds.remember(member.address));
+        members.take(FORMER_MEMBERS).for_each(|member| self.seeds.remember(member.address));
         Some(address)
     }
 

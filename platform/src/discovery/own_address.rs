@@ -173,8 +173,10 @@ impl OwnAddress {
         seeds: &Seeds,
         preferred: Option<Address>,
     ) -> Option<Address> {
-        // The machine itself need not have the address of `--advertise`.
-        let is_lost = self.given.is_none() && has_address(self.address) == Some(false);
+        let live = status.alive + status.suspect;
+        // The machine itself need not have the address of `--advertise`. At that of `--bind`, answers show that it has.
+        let may_be_lost = self.may_move() || self.given.is_none() && (status.isolated || live == 1);
+        let is_lost = may_be_lost && has_address(self.address) == Some(false);
         if !core::mem::replace(&mut self.is_lost, is_lost) && is_lost {
             let then = if self.may_move() {
                 "this node takes another one"
@@ -192,7 +194,6 @@ impl OwnAddress {
         if !self.may_move() {
             return None;
         }
-        let live = status.alive + status.suspect;
         self.lacks_route &= live == 1 || is_loopback(self.address);
         let is_in_doubt =
             is_lost || status.isolated || !status.joined || self.lacks_route && live == 1;

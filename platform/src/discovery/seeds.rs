@@ -199,10 +199,10 @@ impl Seeds {
         Ok(())
     }
 
-    /// Adds a former member, until the next [`set_peers`](Self::set_peers).
+    /// Adds a former member, until the next [`set_peers`](Self::set_peers). This does not count as a change.
     pub(super) fn remember(&mut self, member: Address) {
         // If the table is full, there are enough others.
-        let _ = self.add_address(Source::Peers, member);
+        let _ = self.put(Source::Peers, 0, member);
     }
 
     /// Replaces the remembered members.

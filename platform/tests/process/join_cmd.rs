@@ -24,7 +24,7 @@ fn leader_goes_on_running_the_command() {
     let list = directory.path("list");
     fs::write(&list, "").unwrap();
     let council =
-        Council::found(2, &["--state-dir=STATE", &format!("--join-cmd=cat {}", list.display())]);
+        Council::found(3, &["--state-dir=STATE", &format!("--join-cmd=cat {}", list.display())]);
     council.leader_after(0);
     let other = Agent::start(&Options::default());
     replace_file(&list, other.addr());

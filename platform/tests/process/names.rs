@@ -15,6 +15,7 @@ use crate::harness::{
     Agent, Directory, Options, Running, cluster_with, command, eventually, midge, skip, stderr,
     wait_for_one_view, wait_for_seeds,
 };
+use crate::late_network::{DEFAULT_ROUTE, in_network};
 use crate::nameserver::{A, AAAA, Manner, Nameserver};
 
 fn v4(last: u8) -> IpAddr {
@@ -185,7 +186,8 @@ fn hosts_file_and_resolv_conf_of_the_machine_count() {
                 .unwrap();
         }
         let join = vec![format!("listed:{}", seed.port()), "seeds".into()];
-        let agent = Agent::start(&Options { join, ..Options::default() });
+        let environment = vec![("MIDGE_DNS", "".into())];
+        let agent = Agent::start(&Options { join, environment, ..Options::default() });
         agent.wait_for_state(seed.addr(), "alive");
         agent.wait_for_log(&["name=seeds ", "does not exist"]);
         let mut names: Vec<_> = nameserver.asked().into_iter().map(|(name, _)| name).collect();
@@ -246,21 +248,25 @@ fn join_command_accepts_a_name_that_resolves_later() {
 
 #[test]
 fn agent_that_waits_for_a_name_stops_on_sigterm() {
-    let nameserver = Nameserver::start(Manner::Silent, &[]);
-    let directory = Directory::new();
-    let log = File::create(directory.path("log")).unwrap();
-    let mut command = command(&["agent", "--bind=0.0.0.0:0", "--join=seeds.midge.test."]);
-    command.arg(nameserver.option()).arg("--api").arg(directory.path("api")).stderr(log);
-    let mut agent = Running::start(&mut command);
-    eventually("the agent sends a query for each record type", || match nameserver.asked().len() {
-        2 => Ok(()),
-        count => Err(format!("{count} queries")),
+    in_network(DEFAULT_ROUTE, || {
+        let nameserver = Nameserver::start(Manner::Silent, &[]);
+        let directory = Directory::new();
+        let log = File::create(directory.path("log")).unwrap();
+        let mut command = command(&["agent", "--bind=0.0.0.0:0", "--join=seeds.midge.test."]);
+        command.arg(nameserver.option()).arg("--api").arg(directory.path("api")).stderr(log);
+        let mut agent = Running::start(&mut command);
+        eventually("the agent sends a query for each record type", || {
+            match nameserver.asked().len() {
+                2 => Ok(()),
+                count => Err(format!("{count} queries")),
+            }
+        });
+        kill(Pid::from_raw(agent.id() as i32), Signal::SIGTERM).unwrap();
+        let status =
+            eventually("the agent ends", || agent.try_wait().unwrap().ok_or("not yet".to_string()));
+        assert_eq!(status.code(), Some(0));
+        assert_eq!(nameserver.asked().len(), 2, "the agent ended before it repeated the queries");
     });
-    kill(Pid::from_raw(agent.id() as i32), Signal::SIGTERM).unwrap();
-    let status =
-        eventually("the agent ends", || agent.try_wait().unwrap().ok_or("not yet".to_string()));
-    assert_eq!(status.code(), Some(0));
-    assert_eq!(nameserver.asked().len(), 2, "the agent ended before it repeated the queries");
 }
 
 /// Makes the calling thread see `file` at the path `place`, and also the processes that this thread starts later. Other
