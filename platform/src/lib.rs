@@ -92,21 +92,28 @@
 #[doc = include_str!("../../docs/embed.md")]
 mod embed {}
 
+// Tests, fuzzers and the programs use the hidden items. They are no part of the interface.
 mod api;
 mod cli;
 pub mod clock;
+#[doc(hidden)]
 pub mod discovery;
 mod embedded;
+#[doc(hidden)]
 pub mod http;
 mod mini;
 mod programs;
 mod runtime;
+#[doc(hidden)]
 pub mod services;
+#[doc(hidden)]
 pub mod state;
+#[doc(hidden)]
 pub mod sys;
 
 use std::ffi::{c_char, c_int};
 
+#[doc(hidden)]
 pub use cli::manual;
 pub use embedded::{
     Agent, Answer, AnswerStream, Answers, BroadcastRequest, Builder, ClaimCall, ClaimResult, Event,
@@ -121,6 +128,7 @@ use sys::os::{self, Strings};
 /// # Safety
 /// `arguments` and `environment` point to arrays of pointers to C strings. A null pointer ends each array. The first
 /// argument is the name of the program. The arrays and the strings stay valid and unchanged until the process ends.
+#[doc(hidden)]
 pub unsafe fn run(arguments: *const *const c_char, environment: *const *const c_char) -> c_int {
     // SAFETY: `begin` has the same conditions as this function.
     let (arguments, environment) = unsafe { begin(arguments, environment) };
@@ -131,6 +139,7 @@ pub unsafe fn run(arguments: *const *const c_char, environment: *const *const c_
 ///
 /// # Safety
 /// As for [`run`].
+#[doc(hidden)]
 pub unsafe fn run_mini(arguments: *const *const c_char, environment: *const *const c_char) -> ! {
     // SAFETY: `begin` has the same conditions as this function.
     let (arguments, environment) = unsafe { begin(arguments, environment) };

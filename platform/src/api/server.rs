@@ -139,6 +139,11 @@ impl<'m> ApiServer<'m> {
         self.log_refusals(now);
     }
 
+    /// Takes the place of [`run`](Self::run) in a program without clients, which then contains no endpoints.
+    pub(crate) fn skip(&mut self, _: &mut Driver<'_>, _: &mut Services<'_>) {
+        self.has_work = false;
+    }
+
     /// Calls `work` with the API as it is now.
     pub(crate) fn with_api(
         &mut self,

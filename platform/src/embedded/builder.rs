@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::agent::Agent;
 use super::claim_store::{ClaimCall, ClaimResult, Function};
 use super::error::StartError;
+use super::loop_side::Serve;
 use super::member::tag_text;
 use super::thread;
 use super::waiting::{Pending, block_on};
@@ -33,6 +34,8 @@ pub struct Builder(Given);
 #[derive(Clone, Debug, Default)]
 pub(super) struct Given {
     options: Vec<(&'static str, String)>,
+    /// Only the methods that let clients connect set this. So a program that calls none contains no endpoints.
+    pub(super) serve: Option<Serve>,
     key: Option<KeyText>,
     pub(super) claim_store: Option<Function>,
 }
@@ -58,6 +61,12 @@ impl Builder {
     fn with(mut self, option: &'static str, value: impl Into<String>) -> Self {
         self.0.options.push((option, value.into()));
         self
+    }
+
+    /// Like `with`, for an option that lets clients connect.
+    fn with_clients(mut self, option: &'static str, value: impl Into<String>) -> Self {
+        self.0.serve = Some(|api, driver, services| api.run(driver, services));
+        self.with(option, value)
     }
 
     fn with_all<T: ToString>(
@@ -167,7 +176,7 @@ impl Builder {
     /// The path of a socket for clients and commands, such as `midge status --api PATH`. Through this socket, the
     /// command `midge log` changes the log level of the whole program.
     pub fn api(self, path: impl Into<String>) -> Self {
-        self.with("api", path)
+        self.with_clients("api", path)
     }
 
     /// The group that may use the socket of the [`api`](Self::api).
@@ -182,12 +191,12 @@ impl Builder {
 
     /// A TCP address for the status page and the read-only API.
     pub fn http(self, address: SocketAddr) -> Self {
-        self.with("http", address.to_string())
+        self.with_clients("http", address.to_string())
     }
 
     /// A TCP address for metrics and health alone.
     pub fn metrics(self, address: SocketAddr) -> Self {
-        self.with("metrics", address.to_string())
+        self.with_clients("metrics", address.to_string())
     }
 
     /// The nameservers to ask, in place of those of `/etc/resolv.conf`.

@@ -286,9 +286,13 @@ impl LoopSide {
     }
 }
 
+/// Gives the clients of the API a turn.
+pub(super) type Serve = fn(&mut ApiServer<'_>, &mut Driver<'_>, &mut Services<'_>);
+
 pub(super) struct Library<'s> {
     pub(super) services: Services<'s>,
     pub(super) api: ApiServer<'s>,
+    pub(super) serve: Serve,
     pub(super) side: LoopSide,
 }
 
@@ -310,11 +314,11 @@ impl Door for Library<'_> {
     }
 
     fn run(&mut self, driver: &mut Driver<'_>) -> Result<(), StartError> {
-        let Self { services, api, side } = self;
+        let Self { services, api, serve, side } = self;
         services.run(driver)?;
         let now = os::now();
         let is_due = side.due.min(api.poll_timeout()) <= now;
-        api.run(driver, services);
+        serve(api, driver, services);
         if is_due {
             api.with_api(driver, services, &mut |api, _, _| side.serve(api));
             if let Some(ending) = side.shared.lock().ending

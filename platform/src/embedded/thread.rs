@@ -79,7 +79,8 @@ fn run(given: &Given, mut pages: Pages, shared: &Arc<Shared>) -> Result<(), Star
     let api = ApiServer::new(&driver, buffers)?;
     services.log_start(&driver, api.path);
     let side = LoopSide::new(Arc::clone(shared), given.claim_store.clone());
-    driver.run(&mut Library { services, api, side })?;
+    let serve = given.serve.unwrap_or(|api, driver, services| api.skip(driver, services));
+    driver.run(&mut Library { services, api, serve, side })?;
     shared.lock().has_left = driver.node.has_left();
     Ok(())
 }
