@@ -97,7 +97,8 @@ impl AgentLease {
         is_leadership
     }
 
-    fn waits_for_lock(&self) -> bool {
+    /// Whether the last answer says that others hold the lock.
+    pub(super) fn waits_for_lock(&self) -> bool {
         matches!(&self.source, Source::Lock(lock) if lock.is_waiting)
     }
 

@@ -185,9 +185,12 @@ impl Job {
             let has_trouble = !self.lease.trouble().is_empty();
             // While nobody is known to hold a lock, all nodes could give up, and none would run the command.
             let is_unclear = self.lock.is_some() && has_trouble;
+            if self.lock.is_some() {
+                is_denied = self.lease.waits_for_lock() && !is_unclear;
+            }
             let until = match self.deadline {
                 _ if !self.lease.has_answered() => first_answer_by,
-                deadline if is_denied && !is_unclear => deadline,
+                deadline if is_denied => deadline,
                 deadline => deadline.max(self.start_at) + TIMEOUT,
             };
             if now >= until {
