@@ -4,6 +4,8 @@ use core::fmt;
 
 use zeroize::Zeroize;
 
+use serde::{Deserialize, Serialize};
+
 use super::cipher::{Cipher, KEY_BYTES, NONCE_BYTES};
 
 /// The secret key of a cluster: 32 bytes from the operating system's random generator.
@@ -68,8 +70,8 @@ pub(super) fn derive<const BYTES: usize>(
 }
 
 /// Identifies a key without revealing it. `Display` writes 16 hexadecimal digits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Fingerprint(pub u64);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Fingerprint(#[serde(with = "crate::wire::fixed")] pub u64);
 
 impl Fingerprint {
     /// The id of the key in sealed datagrams, below 128. Different keys can have the same id.

@@ -13,7 +13,7 @@ use crate::limits::{KEYS, MTU_BYTES};
 use crate::wire::header::set_checksum;
 
 /// Which datagrams a node with keys accepts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Sealing {
     /// Sealed and plain datagrams. The node ignores a plain datagram only if it comes from a live member that seals all
     /// its datagrams. A running cluster needs this setting while its nodes get their first key, one after the other. It

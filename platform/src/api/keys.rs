@@ -212,9 +212,6 @@ fn objectors<const N: usize>(
                 Objection::Seals => "seals with this key",
                 Objection::NoCommonKey => "would have no key in common with some members",
                 Objection::CannotStore => "cannot write to its state directory",
-                Objection::Refuses => {
-                    "refuses this change, because its last change has a much lower or higher number"
-                }
                 Objection::Silent(failure) => explain_silence(*failure),
             };
             write!(f, "{before}{} {why}", title(api, *member))?;

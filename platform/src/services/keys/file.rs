@@ -1,17 +1,19 @@
 //! Reads a key file: one key a line, in base64 or hexadecimal. `#` begins a comment.
 
 use core::fmt;
-use std::os::fd::AsRawFd;
 
+use base64ct::{Base64Unpadded, Encoding};
 use heapless::Vec;
 use midge::limits::KEYS;
 use midge::seal::{Key, Keyring, XChaCha20Poly1305};
 use nix::errno::Errno;
 use nix::libc;
+use nix::sys::stat::fstat;
 use nix::unistd::geteuid;
+use zeroize::Zeroizing;
 
-use crate::sys::files::{Metadata, PATH_BYTES, c_path, open_file, read_all, read_metadata};
-use crate::sys::lines::{each_line, wipe};
+use crate::sys::files::{open_file, read_bytes};
+use crate::sys::lines::each_line;
 use crate::sys::os::Reason;
 
 /// The size of the longest key file. Four keys need less than 300 bytes, and the rest is for comments.
@@ -26,7 +28,7 @@ pub enum KeyFileError {
     System(Errno),
     /// It is a directory, a device or the like.
     NotAFile,
-    /// Other users may read or write it. The value is the argument of chmod(1) that mends this.
+    /// Other users may read or write it. The value is the mode that it should have.
     Exposed(&'static str),
     /// It belongs to another user than root and that of the agent.
     Foreign,
@@ -40,33 +42,37 @@ pub enum KeyFileError {
     Full,
 }
 
-impl KeyFileError {
-    pub(crate) fn write(&self, f: &mut fmt::Formatter<'_>, path: &str) -> fmt::Result {
-        match self {
-            Self::System(Errno::EACCES) => {
+/// A key file, and what is wrong with it.
+pub(crate) struct Trouble<'p>(pub(crate) &'p str, pub(crate) KeyFileError);
+
+impl fmt::Display for Trouble<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(path, error) = self;
+        match error {
+            KeyFileError::System(Errno::EACCES) => {
                 f.write_str("Permission denied: give the file to the user of the agent, or to root and the agent's group with mode 640")
             }
-            Self::System(error) => write!(f, "{}", Reason(*error)),
-            Self::NotAFile => f.write_str("not a regular file"),
-            Self::Exposed(mode) => {
+            KeyFileError::System(error) => write!(f, "{}", Reason(*error)),
+            KeyFileError::NotAFile => f.write_str("not a regular file"),
+            KeyFileError::Exposed(mode) => {
                 write!(f, "other users can read or change the keys; run: chmod {mode} {path}")
             }
-            Self::Foreign => f.write_str(
+            KeyFileError::Foreign => f.write_str(
                 "another user owns it, and can change the keys; give it to root or to the user of the agent",
             ),
-            Self::Long => write!(f, "longer than {FILE_BYTES} bytes, so it is no key file"),
-            Self::Empty => {
+            KeyFileError::Long => write!(f, "longer than {FILE_BYTES} bytes, so it is no key file"),
+            KeyFileError::Empty => {
                 write!(
                     f,
                     "no key in it; copy the key file of another node, or if no node has a key yet, make one: (umask \
                      077; midge keygen >{path})"
                 )
             }
-            Self::Line(line) => write!(
+            KeyFileError::Line(line) => write!(
                 f,
                 "line {line} is no key: a line has 32 bytes in base64 or hexadecimal, as midge keygen prints them"
             ),
-            Self::Full => f.write_str("more than 4 keys; remove those that no node uses"),
+            KeyFileError::Full => f.write_str("more than 4 keys; remove those that no node uses"),
         }
     }
 }
@@ -106,50 +112,21 @@ pub(super) fn read_own_keys(path: &str) -> Result<Keys, KeyFileError> {
 #[inline(never)]
 fn read_keys(path: &str, user: Option<u32>) -> Result<Keys, KeyFileError> {
     let file = open_file(path)?;
-    let metadata = read_metadata(file.as_raw_fd(), c"")?;
-    if metadata.kind != libc::S_IFREG {
+    let status = fstat(&file)?;
+    if status.st_mode & libc::S_IFMT != libc::S_IFREG {
         return Err(KeyFileError::NotAFile);
     }
-    if metadata.owner != 0 && user.is_some_and(|user| user != metadata.owner) {
+    if status.st_uid != 0 && user.is_some_and(|user| user != status.st_uid) {
         return Err(KeyFileError::Foreign);
     }
-    if metadata.permissions & 0o022 != 0 {
-        return Err(KeyFileError::Exposed("go-w"));
-    }
-    // In a directory that other users cannot enter, they cannot read the file. But if the path is a symbolic link, the
-    // file itself may be in another directory.
-    let can_others_reach_file = || {
-        let is_link = look_at_path(path).is_none_or(|link| link.kind == libc::S_IFLNK);
-        let name_at = path.bytes().rposition(|byte| byte == b'/').map_or(0, |slash| slash + 1);
-        let directory = look_at_path(if name_at == 0 { "." } else { &path[..name_at] });
-        is_link || directory.is_none_or(|directory| chmod_to_hide(&directory).is_some())
-    };
-    if let Some(mode) = chmod_to_hide(&metadata)
-        && can_others_reach_file()
-    {
+    // systemd and Kubernetes pass secrets as files of root that a group may read.
+    let (others, mode) = if status.st_uid == 0 { (0o027, "640") } else { (0o077, "600") };
+    if status.st_mode & others != 0 {
         return Err(KeyFileError::Exposed(mode));
     }
-    // If a text fills the whole space, `read_all` drops its last line. The additional byte prevents this.
-    let mut space = [0; FILE_BYTES + 1];
-    let keys = if metadata.bytes > FILE_BYTES as u64 {
-        Err(KeyFileError::Long)
-    } else {
-        read_all(file, &mut space).map_err(KeyFileError::System).and_then(parse_keys)
-    };
-    wipe(&mut space);
-    keys
-}
-
-fn look_at_path(path: &str) -> Option<Metadata> {
-    let mut space = [0; PATH_BYTES];
-    read_metadata(libc::AT_FDCWD, c_path(path, &mut space).ok()?).ok()
-}
-
-/// The argument of chmod(1) that hides a file or a directory from other users; `None` if it is already hidden. If root
-/// owns the file, its group may read it, because systemd passes credentials as files of root with the mode 0440.
-fn chmod_to_hide(metadata: &Metadata) -> Option<&'static str> {
-    let (others, mode) = if metadata.owner == 0 { (0o007, "o=") } else { (0o077, "go=") };
-    (metadata.permissions & others != 0).then_some(mode)
+    let mut space = Zeroizing::new([0; FILE_BYTES + 1]);
+    let len = read_bytes(&file, &mut *space)?;
+    if len > FILE_BYTES { Err(KeyFileError::Long) } else { parse_keys(&space[..len]) }
 }
 
 /// Reads the text of a key file.
@@ -176,45 +153,14 @@ fn parse_keys(text: &[u8]) -> Result<Keys, KeyFileError> {
     if keys.is_empty() { Err(KeyFileError::Empty) } else { Ok(keys) }
 }
 
-fn parse_key(line: &str) -> Option<[u8; KEY_BYTES]> {
-    match line.as_bytes() {
-        [digits @ .., b'='] => decode::<6>(digits),
-        digits if digits.len() == 2 * KEY_BYTES => decode::<4>(digits),
-        digits => decode::<6>(digits),
-    }
-}
-
-/// Decodes digits of `BITS` bits each: 4 for hexadecimal, 6 for base64.
-fn decode<const BITS: u32>(digits: &[u8]) -> Option<[u8; KEY_BYTES]> {
-    if digits.len() != (8 * KEY_BYTES).div_ceil(BITS as usize) {
-        return None;
-    }
-    let mut bytes = [0; KEY_BYTES];
-    let mut places = bytes.iter_mut();
-    let (mut bits, mut held) = (0_u32, 0);
-    for digit in digits {
-        let value = if BITS == 4 { hex_digit(*digit) } else { base64_digit(*digit) };
-        bits = bits << BITS | value?;
-        held += BITS;
-        if held >= 8 {
-            held -= 8;
-            *places.next()? = (bits >> held) as u8;
-            bits &= (1 << held) - 1;
-        }
-    }
-    // The last digit of base64 has two spare bits. If they are not 0, the key is mistyped.
-    (bits == 0).then_some(bytes)
-}
-
-fn hex_digit(digit: u8) -> Option<u32> {
-    char::from(digit).to_digit(16)
-}
-
-/// The digits of base64 (RFC 4648).
-const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-fn base64_digit(digit: u8) -> Option<u32> {
-    BASE64.iter().position(|known| *known == digit).map(|value| value as u32)
+fn parse_key(text: &str) -> Option<[u8; KEY_BYTES]> {
+    let mut key = [0; KEY_BYTES];
+    let len = if text.len() == 2 * KEY_BYTES {
+        base16ct::mixed::decode(text, &mut key).ok()?.len()
+    } else {
+        Base64Unpadded::decode(text.strip_suffix('=').unwrap_or(text), &mut key).ok()?.len()
+    };
+    (len == KEY_BYTES).then_some(key)
 }
 
 /// The length of a key as text, with its line end.
@@ -222,20 +168,17 @@ pub(crate) const TEXT_BYTES: usize = 45;
 
 /// A key as a line of a key file, in base64.
 pub(crate) fn encode(key: &[u8; KEY_BYTES]) -> [u8; TEXT_BYTES] {
-    let mut text = [b'='; TEXT_BYTES];
-    for (place, bit) in text.iter_mut().zip((0..8 * KEY_BYTES).step_by(6)) {
-        let next_byte = key.get(bit / 8 + 1).copied().unwrap_or_default();
-        let two_bytes = u16::from_be_bytes([key[bit / 8], next_byte]);
-        *place = BASE64[usize::from(two_bytes >> (10 - bit % 8)) % 64];
-    }
-    text[TEXT_BYTES - 1] = b'\n';
-    text
+    let mut line = [b'='; TEXT_BYTES];
+    // The line has room for the digits, the padding and the line end.
+    let _ = Base64Unpadded::encode(key, &mut line);
+    line[TEXT_BYTES - 1] = b'\n';
+    line
 }
 
 #[cfg(test)]
 mod tests {
     use std::fs::{self, Permissions};
-    use std::os::unix::fs::{PermissionsExt, symlink};
+    use std::os::unix::fs::PermissionsExt;
     use std::vec::Vec;
 
     use super::*;
@@ -320,28 +263,18 @@ mod tests {
         let directory = std::env::temp_dir().join(format!("midge-keys-{}", std::process::id()));
         fs::create_dir_all(&directory).unwrap();
         let path = directory.join("key");
-        let (link, path) = (directory.join("link"), path.to_str().unwrap());
+        let path = path.to_str().unwrap();
         fs::write(path, HEX).unwrap();
-        symlink(path, &link).unwrap();
-        let read_with = |directory_mode, file_mode, path| {
-            fs::set_permissions(&directory, Permissions::from_mode(directory_mode)).unwrap();
-            fs::set_permissions(directory.join("key"), Permissions::from_mode(file_mode)).unwrap();
-            read(path).map(|keyring| keyring.fingerprints().count())
-        };
-        let is_root = nix::unistd::getuid().is_root();
-        let exposed = Err(KeyFileError::Exposed(if is_root { "o=" } else { "go=" }));
-        assert_eq!(read_with(0o755, 0o600, path), Ok(1));
-        assert_eq!(read_with(0o755, 0o400, path), Ok(1));
-        assert_eq!(read_with(0o755, 0o640, path), if is_root { Ok(1) } else { exposed });
-        for mode in [0o644, 0o604] {
-            assert_eq!(read_with(0o755, mode, path), exposed, "{mode:o}");
+        let is_root = geteuid().is_root();
+        let exposed = Some(KeyFileError::Exposed(if is_root { "640" } else { "600" }));
+        let of_group = exposed.filter(|_| !is_root);
+        let refused = [0o644, 0o604, 0o620, 0o602].map(|mode| (mode, exposed));
+        for (mode, error) in
+            refused.into_iter().chain([(0o640, of_group), (0o400, None), (0o600, None)])
+        {
+            fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
+            assert_eq!(read(path).err(), error, "{mode:o}");
         }
-        for (directory, file) in [(0o755, 0o620), (0o755, 0o602), (0o700, 0o660), (0o700, 0o666)] {
-            assert_eq!(read_with(directory, file, path), Err(KeyFileError::Exposed("go-w")));
-        }
-        assert_eq!(read_with(0o700, 0o644, path), Ok(1));
-        assert_eq!(read_with(0o700, 0o644, link.to_str().unwrap()), exposed);
-        assert_eq!(read_with(0o700, 0o600, link.to_str().unwrap()), Ok(1));
         if is_root {
             std::os::unix::fs::chown(path, Some(54_321), None).unwrap();
         }

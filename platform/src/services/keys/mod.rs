@@ -1,6 +1,6 @@
 //! Reads the key file, and gives its keys to the node. The node seals datagrams with them.
 //!
-//! - `file`: reads a key file
+//! - [`file`](mod@file): reads a key file
 //! - [`settings`]: where the keys come from
 //! - [`reader`]: reads the key file again while the agent runs
 //! - [`orders`]: the choice of a key for the whole cluster
@@ -19,27 +19,10 @@ use nix::errno::Errno;
 
 use crate::sys::logger::say;
 use crate::sys::os::fill_random;
-use file::KeyFileError;
+pub(crate) use file::Trouble;
 pub(crate) use reader::Reader;
 pub(crate) use session::SessionWatch;
 pub(crate) use settings::{KEY_VARIABLE, KeySettings, KeyWords, NO_SEAL_CHOICE, SEAL_CHOICES};
-
-/// A key file, and what is wrong with it.
-pub(crate) struct Trouble<'p>(pub(crate) &'p str, pub(crate) KeyFileError);
-
-impl Trouble<'_> {
-    /// Logs that the agent has failed to reload the file.
-    fn log(&self) {
-        let (path, note) = (self.0, "the node keeps its earlier keys");
-        say(Level::Error, format_args!("key_file={path} note=\"{note}: {self}\""));
-    }
-}
-
-impl core::fmt::Display for Trouble<'_> {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        self.1.write(f, self.0)
-    }
-}
 
 pub(crate) fn log_sealing<const N: usize>(node: &Node<N>) {
     let Some((keyring, sealing)) = node.keyring() else {

@@ -61,10 +61,7 @@ impl fmt::Display for KeyError {
             Fault::Unused => {
                 write!(f, "--seal off: remove it, or give neither --key-file nor {key}")
             }
-            Fault::Text(error) => {
-                write!(f, "{key}: ")?;
-                error.write(f, "midge.key")
-            }
+            Fault::Text(error) => write!(f, "{key}: {}", file::Trouble("midge.key", error)),
         }
     }
 }

@@ -4,7 +4,7 @@
 //!    member objects, nothing changes.
 //! 2. The agent sends the new choice to all live members, and waits until they have stored it.
 //!
-//! Of two changes at the same time, the one with the later version wins. Section 2.15 of `docs/wire.md` has the rules.
+//! Of two changes at the same time, the one with the later version wins. `docs/messages.md` has the rules.
 
 use heapless::Vec;
 use midge::limits::KEYS;
@@ -21,7 +21,7 @@ use crate::services::refusal::{Cause, Refusal};
 const NAMED: usize = 8;
 
 /// How many members an operator can exclude by their addresses.
-pub(crate) const EXCLUDED: usize = 16;
+const EXCLUDED: usize = 16;
 
 /// Members that the agent does not ask, such as a stranger with a leaked key.
 #[derive(Clone, Debug, Default)]
@@ -69,8 +69,6 @@ pub(crate) enum Objection {
     NoCommonKey,
     /// It cannot write to its state directory.
     CannotStore,
-    /// It has ignored the new choice, because its own versions are much earlier or much later than those of this agent.
-    Refuses,
     /// It has not answered, for this reason.
     Silent(Failure),
 }
@@ -84,15 +82,7 @@ pub(crate) struct Objections {
 impl Objections {
     fn add(&mut self, member: Address, why: Objection) {
         self.count += 1;
-        let is_silent = |why: &Objection| matches!(why, Objection::Silent(_));
-        if let Err(rejected) = self.first.push((member, why))
-            && is_silent(&why)
-            && let Some(other) = self.first.iter_mut().rev().find(|(_, why)| !is_silent(why))
-        {
-            // The list is full, so a silent member replaces one that has answered. The operator has to see silent
-            // members, because they may have the key.
-            *other = rejected;
-        }
+        let _ = self.first.push((member, why));
     }
 }
 
@@ -145,14 +135,6 @@ enum Phase {
     Over(End, Instant),
 }
 
-/// What the agent does next.
-pub(super) enum Step {
-    /// It asks all live members that are not excluded.
-    Ask(Question),
-    /// The change is over.
-    Nothing,
-}
-
 #[derive(Debug)]
 pub(crate) struct Change {
     pub(crate) wish: Wish,
@@ -163,16 +145,14 @@ pub(crate) struct Change {
     pub(super) call: Option<u32>,
     /// The version of the new choice.
     pub(crate) version: Version,
-    /// The version of the newest choice that this agent knew when the change began.
-    own: Version,
     phase: Phase,
     tries: u8,
     /// The newest choice that a member has reported.
     newest: Choice,
     /// The latest version that a member has reserved or stored.
     latest: Version,
-    /// At least one member has the key, or knows that it was removed.
-    is_key_known: bool,
+    /// A member has the key, knows that it was removed, or has not answered.
+    may_know_key: bool,
     /// The keys that would remain on all members that have agreed to the removal; `None` until one has agreed.
     common_keys: Option<Vec<Fingerprint, KEYS>>,
     stored: u32,
@@ -180,27 +160,18 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// `own` is the version of the newest choice that this agent knows. `reserved` is the same, or a later version
-    /// that the agent has reserved.
-    pub(super) fn new(
-        wish: Wish,
-        excluded: Excluded,
-        number: u32,
-        [own, reserved]: [Version; 2],
-        random: u32,
-    ) -> Self {
+    pub(super) fn new(wish: Wish, excluded: Excluded, number: u32, version: Version) -> Self {
         Self {
             wish,
             excluded,
             number,
             call: None,
-            version: reserved.next(random),
-            own,
+            version,
             phase: Phase::Asking,
             tries: 1,
             newest: Choice::NONE,
             latest: Version::NONE,
-            is_key_known: false,
+            may_know_key: false,
             common_keys: None,
             stored: 0,
             objections: Objections::default(),
@@ -221,28 +192,23 @@ impl Change {
     pub(super) fn add(&mut self, member: Address, answer: Result<Report, Failure>) {
         let report = match answer {
             Ok(report) => report,
-            Err(failure) => return self.objections.add(member, Objection::Silent(failure)),
+            Err(failure) => {
+                self.may_know_key = true;
+                return self.objections.add(member, Objection::Silent(failure));
+            }
         };
-        let key = self.wish.key();
-        let (reserved, chosen) = (report.reserved, report.choice.version);
-        // A version that is too far ahead of this agent's own does not count. Otherwise, a member could prevent every
-        // change: it would report the last possible version, and there would be no later one.
-        let is_credible = reserved.max(chosen).can_be_reserved(self.own);
-        if is_credible {
-            self.latest = self.latest.max(reserved).max(chosen);
-        }
+        let (key, chosen) = (self.wish.key(), report.choice.version);
+        self.latest = self.latest.max(report.reserved);
         if self.phase == Phase::Storing {
-            if chosen == self.version || chosen > self.version && is_credible {
+            if chosen >= self.version {
                 self.stored += 1;
-            } else if report.has_failed {
+            } else {
                 self.objections.add(member, Objection::CannotStore);
-            } else if reserved < self.version || !is_credible {
-                self.objections.add(member, Objection::Refuses);
             }
             return;
         }
         let has_key = report.keys.contains(&key);
-        self.is_key_known |= has_key || report.choice.has_removed(key);
+        self.may_know_key |= has_key || report.choice.has_removed(key);
         match self.wish {
             Wish::Use(_) if !has_key => self.objections.add(member, Objection::Lacks),
             Wish::Remove(_) if report.keys.first() == Some(&key) => {
@@ -251,7 +217,7 @@ impl Change {
             Wish::Remove(_) => self.keep_common_key(member, &report.keys),
             Wish::Use(_) => {}
         }
-        if chosen > self.newest.version && is_credible {
+        if chosen > self.newest.version {
             self.newest = report.choice;
         }
     }
@@ -269,55 +235,49 @@ impl Change {
         }
     }
 
-    /// Takes the next step of the change. Call this when all answers to the last question are added.
-    pub(super) fn advance(&mut self, now: Instant, random: u32) -> Step {
+    /// Returns the next question to the members; `None` if the change is over. Call this when all answers to the last
+    /// question are added.
+    pub(super) fn advance(&mut self, now: Instant, random: u32) -> Option<Question> {
         let is_latest = self.latest <= self.version;
         let end = match self.phase {
-            Phase::Over(..) => return Step::Nothing,
+            Phase::Over(..) => return None,
             Phase::Storing if is_latest => End::Done(self.stored),
             Phase::Storing => End::Outvoted,
             Phase::Asking => match self.wish {
                 Wish::Use(key) if self.newest.has_removed(key) => End::Removed,
-                _ if !self.is_key_known && self.objections.count > 0 => self.explain_missing_key(),
-                _ if !self.is_key_known => End::Unknown,
+                _ if !self.may_know_key => End::Unknown,
                 _ if self.objections.count > 0 => End::Refused,
                 _ if is_latest => return self.store(),
                 _ if self.tries == TRIES => End::Outvoted,
                 _ => {
                     self.version = self.latest.next(random);
                     self.tries += 1;
-                    return Step::Ask(Question::Reserve(self.version));
+                    return Some(Question::Reserve(self.version));
                 }
             },
         };
         self.finish(now, end);
-        Step::Nothing
+        None
     }
 
-    /// How the change ends if no answer mentions the key. If all members have answered, the operator has most likely
-    /// mistyped the key. If a member is silent, `Unknown` could be wrong, because that member may have the key.
-    fn explain_missing_key(&self) -> End {
-        let is_silent = |(_, why): &(Address, Objection)| matches!(why, Objection::Silent(_));
-        if self.objections.first.iter().any(is_silent) { End::Refused } else { End::Unknown }
-    }
-
-    fn store(&mut self) -> Step {
+    fn store(&mut self) -> Option<Question> {
         self.phase = Phase::Storing;
         let mut choice = Choice { version: self.version, ..self.newest.clone() };
         match self.wish {
-            Wish::Use(key) => choice.in_use = Some(key),
+            Wish::Use(key) => choice.in_use = key,
             Wish::Remove(key) => {
-                choice.in_use = choice.in_use.filter(|in_use| *in_use != key);
+                if choice.in_use == key {
+                    choice.in_use = Choice::FIRST_KEY;
+                }
                 choice.remove(key);
             }
         }
-        Step::Ask(Question::Adopt(choice))
+        Some(Question::Adopt(choice))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use midge::rng::Rng;
     use midge::seal::Sealing;
 
     use super::*;
@@ -333,12 +293,12 @@ mod tests {
 
     fn report(keys: &[Fingerprint], reserved: Version, choice: Choice) -> Report {
         let keys = keys.iter().copied().collect();
-        Report { sealing: Sealing::Require, has_failed: false, keys, reserved, choice }
+        Report { sealing: Sealing::Require, keys, reserved: reserved.max(choice.version), choice }
     }
 
     /// How a change ends after these answers to its first question; `None` if it goes on.
     fn end(wish: Wish, answers: &[Result<Report, Failure>]) -> Option<End> {
-        let mut change = Change::new(wish, Excluded::default(), 1, [Version::NONE; 2], 7);
+        let mut change = Change::new(wish, Excluded::default(), 1, Version::NONE.next(7));
         for (host, answer) in answers.iter().enumerate() {
             change.add(member(host as u8), answer.clone());
         }
@@ -376,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_member_is_reported_even_if_many_others_lack_the_key() {
+    fn key_is_not_unknown_while_a_member_is_silent_even_if_many_others_lack_the_key() {
         let lacks = Ok(report(&[OLD], Version::NONE, Choice::NONE));
         let mut answers = [const { Err(Failure::Lost) }; NAMED + 2];
         answers[..=NAMED].fill(lacks);
@@ -385,67 +345,19 @@ mod tests {
     }
 
     #[test]
-    fn member_with_an_absurd_version_does_not_prevent_a_change() {
-        let absurd = Version(u64::MAX);
-        let choice = Choice { version: absurd, in_use: Some(OLD), ..Choice::NONE };
-        let mut change = Change::new(Wish::Use(NEW), Excluded::default(), 1, [Version::NONE; 2], 7);
-        change.add(member(1), Ok(report(&[OLD, NEW], absurd, choice.clone())));
-        change.add(member(2), Ok(report(&[OLD, NEW], Version::NONE, Choice::NONE)));
-        let version = change.version;
-        let Step::Ask(Question::Adopt(new)) = change.advance(NOW, 7) else {
-            panic!("the agent should send the choice: {change:?}");
-        };
-        assert_eq!((new.version, new.in_use), (version, Some(NEW)));
-        change.add(member(1), Ok(report(&[OLD, NEW], absurd, choice)));
-        change.add(member(2), Ok(report(&[NEW, OLD], version, new)));
-        change.add(member(3), Ok(report(&[OLD, NEW], Version::NONE, Choice::NONE)));
-        change.advance(NOW, 7);
-        assert_eq!(change.end(), Some((End::Done(1), NOW)));
-        let refusing = [1, 3].map(|host| (member(host), Objection::Refuses));
-        assert_eq!(change.objections.first, refusing);
-    }
-
-    /// A stranger with a leaked key can answer anything.
-    #[test]
-    fn change_ends_whatever_the_members_answer() {
-        let mut rng = Rng::new(1);
-        for round in 0..5_000 {
-            let wish = if round % 2 == 0 { Wish::Use(NEW) } else { Wish::Remove(NEW) };
-            let mut change = Change::new(wish, Excluded::default(), 1, [Version::NONE; 2], 7);
-            let mut questions = 0;
-            while change.end().is_none() {
-                questions += 1;
-                assert!(questions <= TRIES + 1, "{change:?}");
-                for host in 0..rng.below(12) as u8 {
-                    let mut version = || Version(rng.next() >> (rng.next() % 64));
-                    let (reserved, chosen) = (version(), version());
-                    let mut choice = Choice { version: chosen, ..Choice::NONE };
-                    (0..rng.below(40)).for_each(|key| choice.remove(Fingerprint(key.into())));
-                    let keys = [&[OLD, NEW][..], &[NEW], &[OLD]][rng.below(3) as usize];
-                    let answer = report(keys, reserved, choice);
-                    let is_silent = rng.below(20) == 0;
-                    change
-                        .add(member(host), if is_silent { Err(Failure::Lost) } else { Ok(answer) });
-                }
-                change.advance(NOW, rng.next() as u32);
-            }
-        }
-    }
-
-    #[test]
     fn later_version_wins() {
-        let mut change = Change::new(Wish::Use(NEW), Excluded::default(), 1, [Version::NONE; 2], 7);
-        let other = Version::NONE.next(8);
+        let mut change = Change::new(Wish::Use(NEW), Excluded::default(), 1, Version::NONE.next(7));
+        let other = Version::NONE.next(u32::MAX);
         change.add(member(1), Ok(report(&[OLD, NEW], other, Choice::NONE)));
-        let Step::Ask(Question::Reserve(version)) = change.advance(NOW, 7) else {
+        let Some(Question::Reserve(version)) = change.advance(NOW, 7) else {
             panic!("the agent should ask again: {change:?}");
         };
         assert!(version > other);
         change.add(member(1), Ok(report(&[OLD, NEW], version, Choice::NONE)));
-        let Step::Ask(Question::Adopt(choice)) = change.advance(NOW, 7) else {
+        let Some(Question::Adopt(choice)) = change.advance(NOW, 7) else {
             panic!("the agent should send the choice: {change:?}");
         };
-        assert_eq!((choice.version, choice.in_use), (version, Some(NEW)));
+        assert_eq!((choice.version, choice.in_use), (version, NEW));
         // Meanwhile, the member has reserved a later version for the change of another agent.
         change.add(member(1), Ok(report(&[OLD, NEW], version.next(0), Choice::NONE)));
         change.advance(NOW, 7);

@@ -3,20 +3,22 @@
 use heapless::Vec;
 use midge::limits::KEYS;
 use midge::seal::{Fingerprint, Sealing};
+use midge::wire::{decode, take};
+use serde::{Deserialize, Serialize};
 
-use super::choice::{Bytes, Choice, Version, put, take, take_byte};
+use super::choice::{Bytes, Choice, Version, encode};
 
 /// The version of the format. It is the first byte of each question and answer.
-const FORMAT: u8 = 1;
+const FORMAT: &[u8] = &[2];
 
 /// What an agent asks another one. The answer is always a [`Report`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Question {
     /// Which keys do you have?
     Report,
     /// Which keys do you have? And for a while, accept no [`Choice`] with an earlier version than this one.
     Reserve(Version),
-    /// Store this choice of keys, and obey it.
+    /// If this choice is newer than yours, store it, and obey it.
     Adopt(Choice),
 }
 
@@ -24,44 +26,21 @@ impl Question {
     /// The bytes of the question.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = Bytes::new();
-        let what = match self {
-            Self::Report => 0,
-            Self::Reserve(_) => 1,
-            Self::Adopt(_) => 2,
-        };
-        // This cannot fail: there is room for the longest question.
-        let _ = out.extend_from_slice(&[FORMAT, what]);
-        match self {
-            Self::Report => {}
-            Self::Reserve(version) => put(&mut out, version.0),
-            Self::Adopt(choice) => choice.encode(&mut out),
-        }
-        out
+        encode(FORMAT, self)
     }
 
     /// Reads a question; `None` if this release does not understand all of it.
     #[must_use]
-    pub fn decode(mut bytes: &[u8]) -> Option<Self> {
-        let rest = &mut bytes;
-        let question = match (take_byte(rest)?, take_byte(rest)?) {
-            (FORMAT, 0) => Self::Report,
-            (FORMAT, 1) => Self::Reserve(Version(take(rest)?)),
-            (FORMAT, 2) => Self::Adopt(Choice::decode(rest)?),
-            _ => return None,
-        };
-        rest.is_empty().then_some(question)
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        decode(bytes.strip_prefix(FORMAT)?)
     }
 }
 
 /// What an agent says about its keys.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     pub(crate) sealing: Sealing,
-    /// The agent has failed to store the newest choice that it got.
-    pub(super) has_failed: bool,
-    /// The keys that the agent accepts. The first one seals its datagrams. But while the agent tries another key for a
-    /// few seconds, the first one is the key that it will use after the trial.
+    /// The keys that the agent accepts. The first one seals its datagrams.
     pub(crate) keys: Vec<Fingerprint, KEYS>,
     /// The agent accepts no choice with an earlier version than this one.
     pub(super) reserved: Version,
@@ -73,30 +52,13 @@ impl Report {
     /// The bytes of the answer.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = Bytes::new();
-        let flags = u8::from(self.sealing == Sealing::Require) | u8::from(self.has_failed) << 1;
-        // This cannot fail: there is room for the longest report.
-        let _ = out.extend_from_slice(&[FORMAT, flags, self.keys.len() as u8]);
-        self.keys.iter().for_each(|key| put(&mut out, key.0));
-        put(&mut out, self.reserved.0);
-        self.choice.encode(&mut out);
-        out
+        encode(FORMAT, self)
     }
 
     /// Reads a report, and ignores fields that a later release has added at the end.
     #[must_use]
-    pub fn decode(mut bytes: &[u8]) -> Option<Self> {
-        let rest = &mut bytes;
-        let (format, flags, count) = (take_byte(rest)?, take_byte(rest)?, take_byte(rest)?);
-        let mut keys = Vec::new();
-        for _ in 0..count {
-            keys.push(Fingerprint(take(rest)?)).ok()?;
-        }
-        let reserved = Version(take(rest)?);
-        let choice = Choice::decode(rest)?;
-        let sealing = if flags & 1 == 1 { Sealing::Require } else { Sealing::Accept };
-        let report = Self { sealing, has_failed: flags & 2 == 2, keys, reserved, choice };
-        (format == FORMAT && count > 0).then_some(report)
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        take(&mut bytes.strip_prefix(FORMAT)?).filter(|report: &Self| !report.keys.is_empty())
     }
 }
 
@@ -106,7 +68,7 @@ mod tests {
 
     fn choice() -> Choice {
         let removed = (0..16).map(Fingerprint).collect();
-        Choice { version: Version(5), in_use: Some(Fingerprint(6)), removed }
+        Choice { version: Version(5), in_use: Fingerprint(6), removed }
     }
 
     #[test]
@@ -121,7 +83,6 @@ mod tests {
         }
         let report = Report {
             sealing: Sealing::Require,
-            has_failed: true,
             keys: (1..5).map(Fingerprint).collect(),
             reserved: Version(9),
             choice: choice(),
@@ -136,7 +97,7 @@ mod tests {
 
     #[test]
     fn invalid_bytes_decode_to_none() {
-        for bytes in [&b""[..], &[2, 0], &[1, 3], &[1, 0, 0], &[0xFF; 256], b"hello"] {
+        for bytes in [&b""[..], &[1, 0], &[2, 3], &[2, 0, 0], &[0xFF; 256], b"hello"] {
             assert_eq!((Question::decode(bytes), Report::decode(bytes)), (None, None));
         }
     }

@@ -1,11 +1,10 @@
 use std::os::fd::AsFd;
 
+use midge::Config;
 use midge::council::Now;
 use midge::limits::MTU_BYTES;
 use midge::seal::{Key, Sealing, XChaCha20Poly1305};
-use midge::{Address, Config};
 
-use super::request::ANSWER_TIMEOUT;
 use super::*;
 use crate::services::messages::Kinds;
 
@@ -52,22 +51,4 @@ fn messages_arrive_while_the_state_directory_hangs() {
     messages.broadcast(&mut node, now, "", b"hi", Duration::from_secs(10)).unwrap();
     run(now, &mut node, &mut messages);
     assert!(messages.next_request(&node, &clocks, Kinds::ALL, false).is_some());
-}
-
-#[test]
-fn greatest_possible_version_is_neither_reserved_nor_adopted() {
-    let mut orders = KeyOrders::new(false, helper::fork, Token(0));
-    let last = Version(u64::MAX);
-    orders.reserve(NOW, last, ANSWER_TIMEOUT);
-    orders.adopt(NOW, Choice { version: last, ..Choice::NONE });
-    assert_eq!(orders.newest_or_reserved(NOW), Version::NONE);
-    // `version` becomes the greatest version that this node can reserve. Even then, the node can adopt the next one.
-    let mut version = Version::NONE;
-    while version.next(0).can_be_reserved(Version::NONE) {
-        version = version.next(0);
-    }
-    orders.reserve(NOW, version, ANSWER_TIMEOUT);
-    assert_eq!(orders.newest_or_reserved(NOW), version);
-    orders.adopt(NOW, Choice { version: version.next(0), ..Choice::NONE });
-    assert_eq!(orders.newest(), version.next(0));
 }
