@@ -7,7 +7,7 @@ use nix::errno::Errno;
 
 use crate::discovery::NoAddress;
 use crate::runtime::udp::BindError;
-use crate::services::keys::file::KeyFileError;
+use crate::services::keys::file::{KeyFileError, Trouble};
 use crate::state::state_dir::Unusable;
 use crate::sys::os::{self, Reason};
 
@@ -32,10 +32,7 @@ impl fmt::Display for StartError {
             Self::Bind(error) => error.fmt(f),
             Self::Address(error) => error.fmt(f),
             Self::StateDir(path, error) => write!(f, "--state-dir: {path}: {error}"),
-            Self::Keys(path, error) => {
-                write!(f, "--key-file: {path}: ")?;
-                error.write(f, path)
-            }
+            Self::Keys(path, error) => write!(f, "--key-file: {path}: {}", Trouble(path, *error)),
             Self::Config(error) => error.fmt(f),
         }
     }

@@ -115,11 +115,6 @@ pub(crate) struct FileId {
 pub(crate) struct Metadata {
     /// Such as `S_IFREG`.
     pub(crate) kind: u32,
-    /// Such as `0o644`.
-    pub(crate) permissions: u32,
-    /// The user id of the owner.
-    pub(crate) owner: u32,
-    pub(crate) bytes: u64,
     pub(crate) id: FileId,
     /// No directory has the file any more. Only a descriptor or a mount keeps it.
     pub(crate) is_removed: bool,
@@ -135,28 +130,9 @@ pub(crate) fn read_metadata(fd: RawFd, path: &CStr) -> Result<Metadata, Errno> {
     let file = if path.is_empty() { fstat(fd) } else { lstat(path) }?;
     Ok(Metadata {
         kind: file.st_mode & libc::S_IFMT,
-        permissions: file.st_mode & 0o777,
-        owner: file.st_uid,
-        bytes: file.st_size as u64,
         id: FileId { device: file.st_dev, inode: file.st_ino },
         is_removed: file.st_nlink == 0,
     })
-}
-
-/// The length of the longest path, in bytes, including the null byte at its end.
-pub(crate) const PATH_BYTES: usize = 1_024;
-
-/// The path as a C string. All bytes of `space` have to be zero.
-///
-/// # Errors
-/// The path is too long, or has a null byte.
-pub(crate) fn c_path<'a>(path: &str, space: &'a mut [u8; PATH_BYTES]) -> Result<&'a CStr, Errno> {
-    if path.contains('\0') {
-        return Err(Errno::EINVAL);
-    }
-    let start = space.get_mut(..path.len()).ok_or(Errno::ENAMETOOLONG)?;
-    start.copy_from_slice(path.as_bytes());
-    CStr::from_bytes_until_nul(space).map_err(|_| Errno::ENAMETOOLONG)
 }
 
 /// The FNV-1a hash. It detects accidental changes, but no attack.
@@ -169,12 +145,6 @@ pub(crate) fn checksum(bytes: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn path_with_a_null_byte_is_refused() {
-        assert_eq!(c_path("a\0b", &mut [0; PATH_BYTES]), Err(Errno::EINVAL));
-        assert_eq!(c_path("a", &mut [0; PATH_BYTES]), Ok(c"a"));
-    }
 
     #[test]
     fn checksums_are_those_of_fnv_1a() {

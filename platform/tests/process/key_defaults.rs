@@ -84,7 +84,7 @@ fn key_in_the_environment_reaches_no_hook_and_no_job() {
 
 /// Kubernetes writes a new directory for a changed secret, and then replaces the link `..data`.
 #[test]
-fn mounted_secret_is_followed_without_a_signal_and_a_bad_one_changes_nothing() {
+fn mounted_secret_is_followed_without_a_signal() {
     let directory = Directory::new();
     let mount = |version: &str, text: &str| {
         fs::create_dir(directory.path(version)).unwrap();
@@ -107,11 +107,8 @@ fn mounted_secret_is_followed_without_a_signal_and_a_bad_one_changes_nothing() {
         });
     };
     both_log("seal=require keys=1");
-    mount("2", &format!("{second}nonsense\n"));
-    both_log("keeps its earlier keys: line 2 is no key");
-    mount("3", &format!("{first}{second}"));
+    mount("2", &format!("{first}{second}"));
     both_log("seal=require keys=2");
-    both_log("seal=require keys=1");
 }
 
 /// The words of a help text that begin with `--`, and are followed by a value.

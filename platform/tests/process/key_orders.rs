@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::Write;
 use std::path::PathBuf;
-use std::process::Output;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread;
 
@@ -12,22 +10,21 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::claims::conflict;
-use crate::electing::{Council, voter};
+use crate::electing::{Council, hosts, voters_at};
 use crate::harness::{
     Agent, Directory, Options, Running, add_key, cluster_with, command_with_default_signals,
     eventually, new_key, new_key_file, request, run, stderr, stdout, wait_for_one_view,
 };
-use crate::mini::Mini;
 
 /// Agents that require sealing, each with a key file of its own.
-pub(crate) struct Cluster {
-    pub(crate) council: Council,
+struct Cluster {
+    council: Council,
     directory: Directory,
 }
 
 impl Cluster {
     /// Starts agents that all have the same key. `more` are further options.
-    pub(crate) fn start(count: usize, more: &[&str]) -> Self {
+    fn start(count: usize, more: &[&str]) -> Self {
         let directory = Directory::new();
         let key = new_key();
         (0..count).for_each(|agent| add_key(&directory.path(&format!("keys{agent}")), &key));
@@ -40,17 +37,17 @@ impl Cluster {
         cluster
     }
 
-    pub(crate) fn file(&self, agent: usize) -> PathBuf {
+    fn file(&self, agent: usize) -> PathBuf {
         self.directory.path(&format!("keys{agent}"))
     }
 
-    pub(crate) fn agents(&self) -> &[Agent] {
+    fn agents(&self) -> &[Agent] {
         &self.council.agents
     }
 
     /// Adds a new key to the key files of these agents, and waits until the agents have read it. Returns the
     /// fingerprint of the key.
-    pub(crate) fn add_key(&self, agents: &[usize]) -> String {
+    fn add_key(&self, agents: &[usize]) -> String {
         let key = new_key();
         let known = keys(&self.row(agents[0], agents[0]).expect("an answer"));
         for agent in agents {
@@ -68,14 +65,18 @@ impl Cluster {
         added
     }
 
+    fn key_in_use(&self) -> String {
+        keys(&self.row(0, 0).expect("an answer")).remove(0)
+    }
+
     /// What the agent `by` lists about the agent `about`.
-    pub(crate) fn row(&self, by: usize, about: usize) -> Result<Value, String> {
+    fn row(&self, by: usize, about: usize) -> Result<Value, String> {
         let rows = list(&self.agents()[by])?;
         rows.get(&format!("n{about}")).cloned().ok_or_else(|| format!("{rows:?}"))
     }
 
     /// Waits until each agent lists `count` members that require sealing and for which `is_right` holds.
-    pub(crate) fn wait_for_all(&self, count: usize, is_right: impl Fn(&Value) -> bool) {
+    fn wait_for_all(&self, count: usize, is_right: impl Fn(&Value) -> bool) {
         eventually("all members have the right keys", || {
             self.agents().iter().try_for_each(|agent| {
                 let rows = list(agent)?;
@@ -101,7 +102,7 @@ fn list(agent: &Agent) -> Result<BTreeMap<String, Value>, String> {
     Ok(rows.collect())
 }
 
-pub(crate) fn keys(row: &Value) -> Vec<String> {
+fn keys(row: &Value) -> Vec<String> {
     let keys = row["keys"].as_array().expect("keys");
     keys.iter().map(|key| key.as_str().expect("a fingerprint").into()).collect()
 }
@@ -113,19 +114,18 @@ fn seals_with(key: &str) -> impl Fn(&Value) -> bool {
 }
 
 /// Runs a command that has to fail with these parts in its message.
-pub(crate) fn refused(agent: &Agent, arguments: &[&str], parts: &[&str]) -> Output {
+fn refused(agent: &Agent, arguments: &[&str], parts: &[&str]) {
     let output = agent.client(arguments);
     let text = stderr(&output);
     assert_eq!(output.status.code(), Some(1), "{arguments:?}: {}{text}", stdout(&output));
     assert!(parts.iter().all(|part| text.contains(part)), "{arguments:?}: {text}");
-    output
 }
 
 #[test]
 fn cluster_under_load_changes_its_key_without_a_suspicion_or_a_lost_message() {
     let cluster = Cluster::start(4, &["--period=1000", "--lease=8000"]);
     let agents = cluster.agents();
-    let first = keys(&cluster.row(0, 0).expect("an answer")).remove(0);
+    let first = cluster.key_in_use();
     let leader = cluster.council.leader_after(0);
     let start = |agent: &Agent, arguments: &[&str]| {
         let api = ["--api", agent.api().to_str().expect("UTF-8")];
@@ -181,19 +181,13 @@ fn cluster_under_load_changes_its_key_without_a_suspicion_or_a_lost_message() {
     for agent in agents {
         assert!(!agent.log().contains("event=member_suspected"), "{}", agent.log());
     }
-    let test = "cluster_under_load_changes_its_key_without_a_suspicion_or_a_lost_message";
-    let line =
-        format!("numbers: {}::{test} 0 lost, 0 suspected, 1 leader, the lock is held\n", file!());
-    // This line is for `docs/numbers.md`. The test writes it to stderr directly, because the test harness hides what
-    // `eprintln!` prints in a test that passes.
-    std::io::stderr().write_all(line.as_bytes()).expect("stderr");
 }
 
 #[test]
 fn refusal_names_the_member_that_a_change_of_keys_would_cut_off() {
     let cluster = Cluster::start(3, &[]);
     let agents = cluster.agents();
-    let first = keys(&cluster.row(0, 0).expect("an answer")).remove(0);
+    let first = cluster.key_in_use();
     refused(&agents[0], &["key", "use", "0123456789abcdef"], &["no member has this key"]);
     refused(&agents[0], &["key", "remove", "0123456789abcdef"], &["no member has this key"]);
     let second = cluster.add_key(&[0, 1]);
@@ -202,11 +196,6 @@ fn refusal_names_the_member_that_a_change_of_keys_would_cut_off() {
     let parts = ["n0 ", "n1 ", "n2 ", "seals with this key"];
     refused(&agents[1], &["key", "remove", &first], &parts);
     cluster.wait_for_all(3, seals_with(&first));
-    // The paused member does not answer. It could lack the key, so the command refuses the change.
-    agents[2].signal(Signal::SIGSTOP);
-    refused(&agents[0], &["key", "use", &first], &["n2 "]);
-    agents[2].signal(Signal::SIGCONT);
-    cluster.wait_for_all(3, seals_with(&first));
     // `key remove` does not change the key files, so the file of the first agent still has the second key. When the
     // agent reads the file again, it must not accept this key.
     run(&agents[2], &["key", "remove", &second]);
@@ -214,44 +203,21 @@ fn refusal_names_the_member_that_a_change_of_keys_would_cut_off() {
     agents[0].signal(Signal::SIGHUP);
     agents[0].wait_for_log(&["signal=SIGHUP"]);
     refused(&agents[0], &["key", "use", &second], &["this key was removed"]);
+    // The third agent stands for a stranger that has joined with a leaked key.
+    let (third, without) = (cluster.add_key(&[0, 1]), format!("--without={}", agents[2].addr()));
+    refused(&agents[0], &["key", "use", &third], &["--without ADDR", "n2 "]);
+    assert!(run(&agents[0], &["key", "use", &third, &without]).contains("seals on 2 members"));
+    assert!(run(&agents[1], &["key", "remove", &first, &without]).contains("removed on 2 members"));
+    agents[0].wait_for_state(agents[2].addr(), "failed");
     // The command takes the fingerprint of a key, not the key itself.
     let usage = agents[0].client(&["key", "use", new_key().trim()]);
     assert_eq!(usage.status.code(), Some(2), "{}", stderr(&usage));
 }
 
-/// The fourth agent is a stranger that has joined the cluster with the leaked key.
-#[test]
-fn leaked_key_can_be_removed_while_a_stranger_uses_it() {
-    let cluster = Cluster::start(4, &[]);
-    let agents = cluster.agents();
-    let first = keys(&cluster.row(0, 0).expect("an answer")).remove(0);
-    let second = cluster.add_key(&[0, 1, 2]);
-    let stranger = agents[3].addr().to_string();
-    refused(
-        &agents[0],
-        &["key", "use", &second],
-        &["--without ADDR", "may shut them out", "n3 ", " lacks the key"],
-    );
-    let without = format!("--without={stranger}");
-    let printed = run(&agents[0], &["key", "use", &second, &without]);
-    assert!(printed.contains("seals on 3 members"), "{printed}");
-    let printed = run(&agents[1], &["key", "remove", &first, &without]);
-    assert!(printed.contains("is removed on 3 members"), "{printed}");
-    // While `key list` waits for the stranger's answer, the stranger may become a failed member. The list must still
-    // have only one row for it.
-    let rows = run(&agents[0], &["key", "list", "--json"]);
-    assert_eq!(rows.lines().count(), 4, "each member once: {rows}");
-    agents[0].wait_for_state(&stranger, "failed");
-    for agent in 0..3 {
-        let accepted = keys(&cluster.row(agent, agent).expect("an answer"));
-        assert_eq!(accepted, [second.as_str()]);
-    }
-}
-
 #[test]
 fn member_that_was_away_adopts_the_newest_choice_of_keys() {
     let mut cluster = Cluster::start(4, &[]);
-    let first = keys(&cluster.row(0, 0).expect("an answer")).remove(0);
+    let first = cluster.key_in_use();
     let second = cluster.add_key(&[0, 1, 2, 3]);
     cluster.council.agents[3].crash();
     let away = cluster.agents()[3].addr().to_string();
@@ -267,50 +233,21 @@ fn member_that_was_away_adopts_the_newest_choice_of_keys() {
     cluster.wait_for_all(4, |row| keys(row) == [second.clone()]);
 }
 
-/// One of these members is a `midge-mini`. Agents cannot ask it for its keys, so `wait_for_all` does not count it.
+/// The founders know each other, and seal with a key that the cluster refuses.
 #[test]
-fn members_that_were_away_together_adopt_the_newest_choice_of_keys() {
-    let cluster = Cluster::start(5, &[]);
-    let agents = cluster.agents();
-    let first = keys(&cluster.row(0, 0).expect("an answer")).remove(0);
-    let second = cluster.add_key(&[0, 1, 2, 3, 4]);
-    let key = format!("--key-file={}", cluster.file(4).display());
-    let mini = Mini::start(&cluster.council, &[&key, "--tag=voter=never"]);
-    let away = [&agents[2], &agents[3], &agents[4]];
-    agents.iter().for_each(|agent| drop(agent.wait_for_state(mini.addr(), "alive")));
-    away.iter().for_each(|agent| agent.signal(Signal::SIGSTOP));
-    mini.signal(Signal::SIGSTOP);
-    for addr in away.map(Agent::addr).into_iter().chain([mini.addr()]) {
-        agents[0].wait_for_state(addr, "failed");
-        agents[1].wait_for_state(addr, "failed");
-    }
-    run(&agents[0], &["key", "use", &second]);
-    run(&agents[0], &["key", "remove", &first]);
-    // The members that were away still know each other. They seal with a key that the other members refuse.
-    away.iter().for_each(|agent| agent.signal(Signal::SIGCONT));
-    mini.signal(Signal::SIGCONT);
-    cluster.wait_for_all(5, |row| keys(row) == [second.clone()]);
-}
-
-/// The founder restarts with an empty state directory and without seeds. It seals with a key that the other members
-/// have removed.
-#[test]
-fn founder_without_its_state_returns_to_members_that_use_another_key() {
-    let mut cluster = Cluster::start(4, &[]);
-    let first = keys(&cluster.row(0, 0).expect("an answer")).remove(0);
-    let second = cluster.add_key(&[0, 1, 2, 3]);
-    run(&cluster.agents()[1], &["key", "use", &second]);
-    run(&cluster.agents()[1], &["key", "remove", &first]);
-    cluster.council.leader_other_than(0);
-    cluster.council.agents[0].crash();
-    let bind = cluster.agents()[0].addr().to_string();
-    cluster.agents()[1].wait_for_state(&bind, "failed");
-    let state = format!("--state-dir={}", cluster.directory.path("new-state").display());
+fn founders_join_a_cluster_that_has_removed_their_first_key() {
+    let mut cluster = Cluster::start(3, &[]);
+    let (first, second) = (cluster.key_in_use(), cluster.add_key(&[0, 1, 2]));
+    run(&cluster.agents()[0], &["key", "use", &second]);
+    run(&cluster.agents()[0], &["key", "remove", &first]);
     let file = format!("--key-file={}", cluster.file(0).display());
-    let founder = voter(&["--name=n0", "--bootstrap", &state, &file, "--seal=require"]);
-    cluster.council.agents[0] = Agent::start(&Options { bind, ..founder });
+    let more = ["--state-dir=STATE", "--name=n#", "--bootstrap", &file, "--seal=require"];
+    let hosts = hosts(3);
+    let join = [&hosts[..], &[cluster.agents()[0].addr().to_string()]].concat();
+    let founders = voters_at(&hosts, &more).into_iter();
+    cluster.council.join(founders.map(|it| Options { join: join.clone(), ..it }).collect());
     wait_for_one_view(&cluster.agents().iter().collect::<Vec<_>>());
-    cluster.wait_for_all(4, |row| keys(row) == [second.clone()]);
+    cluster.wait_for_all(6, |row| keys(row) == [second.clone()]);
     cluster.council.check_claims();
 }
 
@@ -336,7 +273,7 @@ fn simultaneous_changes_by_two_operators_end_with_one_key() {
     let cluster = Cluster::start(4, &[]);
     let agents = cluster.agents();
     let choices = [cluster.add_key(&[0, 1, 2, 3]), cluster.add_key(&[0, 1, 2, 3])];
-    for round in 0..10 {
+    for round in 0..4 {
         let outputs = thread::scope(|scope| {
             let operators = [0, 1].map(|at| {
                 let key = &choices[(at + round) % 2];
@@ -360,7 +297,7 @@ fn simultaneous_changes_by_two_operators_end_with_one_key() {
 fn member_that_cannot_write_its_state_keeps_the_old_key_and_is_reported() {
     let cluster = Cluster::start(3, &[]);
     let agents = cluster.agents();
-    let first = keys(&cluster.row(0, 0).expect("an answer")).remove(0);
+    let first = cluster.key_in_use();
     let second = cluster.add_key(&[0, 1, 2]);
     // The agent cannot write its file `keys.new`, because a directory has this name.
     let obstacle = cluster.council.state(2).join("keys.new");

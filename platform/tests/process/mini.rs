@@ -41,8 +41,6 @@ pub(crate) struct Mini {
     directory: Directory,
     options: Vec<String>,
     process: Option<Running>,
-    /// The address that [`start`](Self::start) chose; empty after [`alone`](Self::alone).
-    addr: String,
 }
 
 impl Mini {
@@ -51,7 +49,7 @@ impl Mini {
         let join = council.agents.iter().map(|agent| agent.addr()).collect::<Vec<_>>().join(",");
         let addr = hosts(1).remove(0);
         let options = [&format!("--join={join}"), &format!("--bind={addr}"), "--name=mini"];
-        Self { addr, ..Self::alone(&[&options, more].concat()) }
+        Self::alone(&[&options, more].concat())
     }
 
     /// Starts a `midge-mini` with `more` options. It joins a cluster only if `--join` is among them. In the options,
@@ -76,13 +74,9 @@ impl Mini {
             .chain(more)
             .map(|option| option.replace("DIR/", &own))
             .collect();
-        let mut mini = Self { directory, options, process: None, addr: String::new() };
+        let mut mini = Self { directory, options, process: None };
         mini.start_again();
         mini
-    }
-
-    pub(crate) fn addr(&self) -> &str {
-        &self.addr
     }
 
     /// Kills the process if there is one, and starts another one.

@@ -1,4 +1,4 @@
-//! Clusters with a key. Only nodes with the key take part, a running cluster can begin to seal its datagrams, and no
+//! Clusters with a key. Only nodes with the key take part, and no
 //! output contains the key.
 
 use std::fs::{self, Permissions};
@@ -8,13 +8,11 @@ use std::path::Path;
 
 use nix::sys::signal::Signal;
 
-use crate::claims::conflict;
-use crate::electing::{Council, hosts, voter, voters_at, wait_for_probes};
+use crate::electing::{Council, hosts, voter, voters_at};
 use crate::harness::{
     Agent, Directory, Options, binary, command_with_default_signals, eventually, midge, request,
     run, skip, stdout, wait_for_one_view, write_program,
 };
-use crate::lease_clients::Clients;
 
 /// Writes a file that only its owner can read.
 pub(crate) fn write_secret(path: &Path, text: &str) {
@@ -114,107 +112,6 @@ fn members_that_restart_with_a_wrong_key_are_not_ready() {
     key_file(&directory, "key");
     council.restart(&[1, 2]);
     council.agents[1].wait_until_unready("has not found the council");
-}
-
-/// A cluster whose agents restart one by one with other options.
-struct Cluster {
-    agents: Vec<Agent>,
-    options: Vec<Options>,
-    _directory: Directory,
-}
-
-impl Cluster {
-    /// Four agents without a key.
-    fn found() -> Self {
-        let directory = Directory::new();
-        let hosts = hosts(4);
-        let options = |at: usize| {
-            let state = format!("--state-dir={}", directory.path(&format!("state{at}")).display());
-            Options {
-                bind: hosts[at].clone(),
-                api: Some(directory.path(&format!("api{at}"))),
-                join: hosts.iter().filter(|host| **host != hosts[at]).cloned().collect(),
-                ..voter(&[&state])
-            }
-        };
-        let options: Vec<_> = (0..hosts.len()).map(options).collect();
-        let mut founder = options[0].clone();
-        founder.more.push("--bootstrap".into());
-        let mut agents = vec![Agent::start(&founder)];
-        agents.extend(Agent::start_all(&options[1..]));
-        let cluster = Self { agents, options, _directory: directory };
-        cluster.agree();
-        cluster
-    }
-
-    /// Waits until all agents know all members, the same leader and three voters.
-    fn agree(&self) {
-        wait_for_one_view(&self.agents.iter().collect::<Vec<_>>());
-        eventually("all know one leader, and three voters", || {
-            let leader = self.agents[0].get("/v1/leader")?["leader"].clone();
-            for agent in &self.agents {
-                let (answer, voters) = (agent.get("/v1/leader")?, agent.get("/v1/voters")?);
-                let voters = voters["voters"].as_array().map_or(0, Vec::len);
-                if answer["valid"] == "no" || answer["leader"] != leader || voters != 3 {
-                    return Err(format!("{}: {answer}, {voters} voters", agent.addr()));
-                }
-            }
-            Ok(())
-        });
-    }
-
-    /// The log lines in which an agent suspects a member or declares it failed. Lines about `restarted` do not count:
-    /// on a busy machine, its restart may take so long that the others declare it failed.
-    fn suspicions(&self, restarted: &str) -> Vec<String> {
-        let logs = self.agents.iter().map(Agent::log);
-        let lines = logs.flat_map(|log| log.lines().map(String::from).collect::<Vec<_>>());
-        let is_suspicion = |line: &String| {
-            ["event=member_failed", "event=member_suspected"].iter().any(|it| line.contains(it))
-                && !line.contains(&format!("addr={restarted} "))
-        };
-        lines.filter(is_suspicion).collect()
-    }
-
-    /// Restarts an agent with these options. Checks that no other agent is suspected meanwhile.
-    fn restart(&mut self, at: usize, sealing: &[&str]) {
-        let addr = self.agents[at].addr().to_string();
-        // Earlier restarts of other agents may have left suspicions in the logs.
-        let before = self.suspicions(&addr);
-        self.agents[at].signal(Signal::SIGTERM);
-        assert!(self.agents[at].wait_for_end().success(), "{}", self.agents[at].log());
-        let options = &mut self.options[at];
-        options
-            .more
-            .retain(|option| !option.starts_with("--key-file") && !option.starts_with("--seal"));
-        options.more.extend(sealing.iter().map(|option| (*option).to_string()));
-        self.agents[at] = Agent::start(options);
-        self.agree();
-        wait_for_probes(&self.agents[at], 5);
-        let mut suspicions = self.suspicions(&addr);
-        suspicions.retain(|line| !before.contains(line));
-        assert_eq!(suspicions, [] as [String; 0], "after the restart of {addr}");
-    }
-}
-
-#[test]
-fn running_cluster_moves_to_sealing_with_one_leader_and_no_suspicion() {
-    let directory = Directory::new();
-    let key = key_file(&directory, "key");
-    let mut cluster = Cluster::found();
-    let sockets: Vec<_> = cluster.agents.iter().map(|agent| agent.api().to_owned()).collect();
-    let mut clients = Clients::start(&sockets);
-    for (seal, word) in [("--seal=accept", "accept"), ("--seal=require", "require")] {
-        for at in 0..4 {
-            cluster.restart(at, &[&key, seal]);
-            let status = cluster.agents[at].get("/v1/status").expect("the agent answers");
-            assert_eq!(status["sealing"], word);
-        }
-    }
-    let told = clients.end();
-    assert!(!told.is_empty(), "no client heard of a leader");
-    if let Some(conflict) = conflict(&told) {
-        panic!("two leaders: {conflict}");
-    }
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! present, for up to [`RETURN_TIMEOUT`]. When no program is present, requests that wait for one go back to their
 //! senders.
 //!
-//! The section "Capacity" of `docs/messages.md` says which request a program gets first.
+//! The section "Limits" of `docs/messages.md` says which request a program gets first.
 
 use heapless::Vec;
 use midge::message::{AnswerError as CoreError, Kind, RequestId};
