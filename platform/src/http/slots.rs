@@ -9,15 +9,15 @@ const GROUPS: usize = SLOTS.div_ceil(GROUP);
 
 /// Names a connection for [`Server::wake_slot`](super::Server::wake_slot). A later connection may get the same slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Slot(pub(crate) u16);
+pub(crate) struct Slot(pub(crate) u16);
 
 /// A set of slots.
 #[derive(Clone, Debug)]
-pub struct Slots([u64; GROUPS]);
+pub(super) struct Slots([u64; GROUPS]);
 
 impl Slots {
     /// No slot.
-    pub const NONE: Self = Self([0; _]);
+    pub(super) const NONE: Self = Self([0; _]);
 
     /// Returns whether the slot was in the set before.
     pub(super) fn set(&mut self, slot: usize, is_in: bool) -> bool {

@@ -23,15 +23,15 @@ pub(crate) trait Feed {
 
 /// What has become of the events for a hook.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HookStats {
+pub(crate) struct HookStats {
     /// Programs that were started.
-    pub runs: u64,
+    pub(crate) runs: u64,
     /// Programs that have failed.
-    pub failed: u64,
+    pub(crate) failed: u64,
     /// Events that a later one has replaced.
-    pub merged: u64,
+    pub(crate) merged: u64,
     /// Events that were overwritten before their turn.
-    pub lost: u64,
+    pub(crate) lost: u64,
 }
 
 /// The position of one hook in the events.

@@ -37,15 +37,6 @@ impl<'a> Iterator for Parts<'a> {
     }
 }
 
-/// Removes spaces and tabs at both ends.
-#[inline(never)]
-pub(crate) fn trim(mut text: &[u8]) -> &[u8] {
-    while let [b' ' | b'\t', rest @ ..] | [rest @ .., b' ' | b'\t'] = text {
-        text = rest;
-    }
-    text
-}
-
 /// Whether two words are equal, apart from the case of ASCII letters. `<[u8]>::eq_ignore_ascii_case` of the standard
 /// library does the same, but needs seven times as much machine code.
 #[inline(never)]

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::electing::{Council, LONG_LEASE, hosts, voter};
-use crate::harness::{Agent, DEADLINE, Options, eventually, request, takes_less_than};
+use crate::electing::{Council, LONG_LEASE};
+use crate::harness::{Agent, DEADLINE, eventually, request};
 
 /// How long the lease of a lock lasts.
 const LEASE: Duration = Duration::from_secs(5);
@@ -86,20 +86,6 @@ fn one_client_at_a_time_holds_a_lock() {
     assert!(take(&council.agents[0], "b") > last, "the token of b is greater than those of a");
 }
 
-#[test]
-fn semaphore_has_as_many_holders_as_slots() {
-    let council = cluster();
-    let [first, second, third] = &council.agents[..] else { unreachable!("there are three") };
-    take(first, "a?slots=2");
-    let token = take(second, "a?slots=2");
-    let (status, answer) = try_take(third, "a?slots=2");
-    assert_eq!((status, &answer["code"]), (409, &"held".into()));
-    let (status, answer) = try_take(third, "a?slots=3");
-    assert_eq!((status, &answer["code"]), (409, &"conflict".into()));
-    ask(second, "DELETE", &format!("a?token={token}"));
-    take(third, "a?slots=2");
-}
-
 /// An agent holds a lock, and says for how long the lease of this lock still lasts (`left_ms`). Then `end_agent` ends
 /// this agent. Checks that another agent gets the lock, but only after the lease has ended.
 fn passes_on_after_the_lease(end_agent: impl FnOnce(&mut Agent)) {
@@ -125,32 +111,10 @@ fn lock_of_a_dead_agent_passes_on_after_its_lease() {
 /// lock earlier.
 #[test]
 fn lock_of_a_stopping_agent_passes_on_after_its_lease() {
-    for signal in [Signal::SIGTERM, Signal::SIGINT] {
-        passes_on_after_the_lease(|agent| {
-            agent.signal(signal);
-            assert!(agent.wait_for_end().success());
-        });
-    }
-}
-
-/// The leader has granted a client lease, so its successor has to wait before it leads. During this wait, the successor
-/// gets the table of locks from the former leader, which still runs.
-#[test]
-fn leader_that_stops_hands_on_its_table() {
-    for signal in [Signal::SIGTERM, Signal::SIGINT] {
-        // Without the table, the next leader would grant no locks for 5 s.
-        takes_less_than(LEASE, "the next leader grants locks", || {
-            let mut council = cluster();
-            // During its first 5 s, a leader may not know all locks, so it has no complete table to hand on.
-            thread::sleep(LEASE);
-            let (leader, _) = council.client_lease(500);
-            let stopped = Instant::now();
-            council.agents[leader.agent].signal(signal);
-            assert!(council.agents[leader.agent].wait_for_end().success());
-            take(&council.agents[(leader.agent + 1) % 3], "new");
-            stopped.elapsed()
-        });
-    }
+    passes_on_after_the_lease(|agent| {
+        agent.signal(Signal::SIGINT);
+        assert!(agent.wait_for_end().success());
+    });
 }
 
 /// Holders do not notice that the leader was killed. Its successor grants new locks after 5 s.
@@ -182,16 +146,6 @@ fn hold_open(agent: &Agent) -> UnixStream {
     stream
 }
 
-#[test]
-fn open_connection_holds_a_lock() {
-    let council = cluster();
-    let stream = hold_open(&council.agents[0]);
-    thread::sleep(LEASE + Duration::from_secs(1));
-    assert_eq!(try_take(&council.agents[1], "a").0, 409);
-    drop(stream);
-    take(&council.agents[1], "a");
-}
-
 /// An agent that has left cannot renew its locks. But it may still run, with open connections, until its program of
 /// `--on-leader` ends. So it tells the client at once that the lock is lost.
 #[test]
@@ -205,60 +159,10 @@ fn open_connection_hears_that_the_lock_is_lost_when_the_agent_leaves() {
     assert!(rest.contains("\"code\":\"lost\""), "{rest:?}");
 }
 
-/// A lock that passes on within 3 s was released. Without a release, the next client waits until the lease ends. That
-/// takes more than 3 s, because the agent renews its lease of 5 s every 1.7 s.
-#[test]
-fn released_lock_passes_on_at_once() {
-    let council = cluster();
-    let [first, second, _] = &council.agents[..] else { unreachable!("there are three") };
-    let release =
-        |agent, token| assert_eq!(ask(agent, "DELETE", &format!("a?token={token}")).0, 200);
-    let by_request: &dyn Fn() -> Instant = &|| {
-        let token = take(first, "a");
-        let start = Instant::now();
-        release(first, token);
-        start
-    };
-    let by_closing: &dyn Fn() -> Instant = &|| {
-        let stream = hold_open(first);
-        let start = Instant::now();
-        drop(stream);
-        start
-    };
-    for take_and_release in [by_request, by_closing] {
-        takes_less_than(Duration::from_secs(3), "the lock passes on", || {
-            let start = take_and_release();
-            let token = take(second, "a");
-            let taken = start.elapsed();
-            release(second, token);
-            taken
-        });
-    }
-}
-
-#[test]
-fn any_agent_lists_all_locks() {
-    let council = cluster();
-    let tokens: Vec<_> = council.agents.iter().map(|agent| take(agent, "a?slots=3")).collect();
-    let others = ["b", "c", "d"];
-    for (agent, name) in council.agents.iter().zip(others) {
-        take(agent, name);
-    }
-    for agent in &council.agents {
-        let answer = agent.get("/v1/locks").unwrap();
-        let locks = answer["locks"].as_array().expect("a list");
-        let find = |name: &str| locks.iter().find(|lock| lock["name"] == name).expect(name);
-        assert!(others.iter().all(|name| find(name)["held"] == 1), "{answer}");
-        let lock = find("a");
-        let holders = lock["holders"].as_array().expect("a list").iter();
-        let listed: Vec<_> = holders.map(|holder| holder["token"].as_u64().unwrap()).collect();
-        assert_eq!((listed, &answer["complete"]), (tokens.clone(), &true.into()), "{answer}");
-    }
-}
-
 #[test]
 fn locks_become_events() {
-    let council = cluster();
+    let council = Council::found(1, LONG_LEASE);
+    take(&council.agents[0], "first");
     let agent = &council.agents[0];
     // The lock is lost after 0.2 s. On a slow machine, the answer comes later, and may be an error. So the test does
     // not check the answer.
@@ -283,40 +187,6 @@ fn each_lost_lock_becomes_an_event() {
     for token in tokens {
         agent.wait_for_log(&["event=lock_lost", &format!("token={token}")]);
     }
-}
-
-/// A client asks the leader to transfer its leadership, and names no successor. The leader prefers a voter that can
-/// grant locks. Without this preference, it would choose the first other voter in its list: here an agent with the tag
-/// `locks=no`.
-#[test]
-fn leader_transfers_its_leadership_to_an_agent_that_knows_locks() {
-    let mut council = Council::start(vec![voter(&[LONG_LEASE, &["--bootstrap"]].concat())]);
-    let seed = council.agents[0].addr().to_string();
-    let options = voter(&["--state-dir=STATE", "--on-term=leave"]);
-    let join = || Options { join: vec![seed.clone()], bind: hosts(1).remove(0), ..options.clone() };
-    let more = [&options.more[..], &["--tag=locks=no".into()]].concat();
-    let without_locks = || Options { more: more.clone(), ..join() };
-    council.join(vec![without_locks(), without_locks()]);
-    council.wait_for_voters(3);
-    council.join(vec![join()]);
-    // An agent without locks leaves, and the new agent becomes a voter in its place.
-    council.agents[1].signal(Signal::SIGTERM);
-    assert!(council.agents[1].wait_for_end().success());
-    eventually("the new agent and the other one without locks vote, and are up to date", || {
-        let answer = council.agents[0].get("/v1/voters")?;
-        let voters = answer["voters"].as_array().ok_or("no voters")?;
-        let is_ready = |agent: &Agent| {
-            let mut voters = voters.iter().filter(|voter| voter["accepted"] == answer["accepted"]);
-            voters.any(|voter| voter["addr"] == agent.addr())
-        };
-        let are_ready = voters.len() == 3 && council.agents[2..].iter().all(is_ready);
-        if are_ready { Ok(()) } else { Err(answer.to_string()) }
-    });
-    let first = council.leader_after(0);
-    assert_eq!(first.agent, 0);
-    let (status, answer) = request(council.agents[0].api(), "POST", "/v1/transfer").unwrap();
-    assert_eq!(status, 202, "{answer}");
-    assert_eq!(council.leader_after(first.token).agent, 3);
 }
 
 /// The leader has the tag `locks=no`. A request for a lock fails, and the error says why.

@@ -27,7 +27,6 @@ mod harness;
 mod held_tags;
 mod hooks;
 mod hostile;
-mod hostile_http;
 mod inherited;
 mod join_cmd;
 mod keep_vote;

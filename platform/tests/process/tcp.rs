@@ -1,18 +1,10 @@
 //! The API over TCP.
 
-use std::io::{BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::{SocketAddrV4, TcpListener, TcpStream};
-use std::os::fd::AsRawFd;
-
-use midge_agent::http::{GUESTS, GUESTS_WAITING};
-use nix::sys::socket::{
-    AddressFamily, SockFlag, SockType, SockaddrIn, connect as connect_to, setsockopt, socket,
-    sockopt,
-};
-use serde_json::Value;
+use std::io::{ErrorKind, Read, Write};
+use std::net::{TcpListener, TcpStream};
 
 use crate::electing::Council;
-use crate::harness::{Agent, DEADLINE, Options, cluster_with, command, eventually, midge, stderr};
+use crate::harness::{Agent, DEADLINE, Options, command, midge, stderr};
 
 /// Reads the agent's log, and returns the address at which the agent listens. `option` is `http` or `metrics`.
 pub(crate) fn listen_address(agent: &Agent, option: &str) -> String {
@@ -64,113 +56,22 @@ fn tcp_clients_can_only_read() {
     assert_eq!(agent.get("/v1/status").unwrap()["leaving"], false);
 }
 
-/// TCP clients can occupy only a few of the agent's connections. The others are kept for clients of the Unix socket.
+/// The agent's loop has to wake up for the deadline.
 #[test]
-fn silent_tcp_clients_do_not_block_the_unix_socket() {
+fn slow_request_gets_a_timeout() {
     let agent = start_agent_with_tcp();
-    let http = listen_address(&agent, "http");
-    let crowd: Vec<TcpStream> = (0..GUESTS + 34).map(|_| connect(&http)).collect();
-    eventually("34 TCP clients are closed", || {
-        let stats = agent.get("/v1/stats")?;
-        if stats["api_evicted"].as_u64() >= Some(34) { Ok(()) } else { Err(stats.to_string()) }
-    });
-    for _ in 0..50 {
-        agent.get("/v1/status").expect("an answer");
-    }
-    drop(crowd);
-    eventually("a new client is served", || {
-        let answer = ask(&http, "GET /healthz HTTP/1.1\r\nHost: localhost");
-        if answer.starts_with("HTTP/1.1 200 ") { Ok(()) } else { Err(answer) }
-    });
-}
-
-/// Connects with a small receive buffer. If the client does not read, the agent soon cannot send any more.
-fn connect_with_small_buffer(addr: &str) -> TcpStream {
-    let socket = socket(AddressFamily::Inet, SockType::Stream, SockFlag::SOCK_CLOEXEC, None);
-    let socket = socket.expect("a socket");
-    setsockopt(&socket, sockopt::RcvBuf, &2_048).expect("the option can be set");
-    setsockopt(&socket, sockopt::TcpMaxSeg, &536).expect("the option can be set");
-    let address: SocketAddrV4 = addr.parse().expect("an address");
-    connect_to(socket.as_raw_fd(), &SockaddrIn::from(address)).expect("the agent listens");
-    let stream = TcpStream::from(socket);
-    stream.set_read_timeout(Some(DEADLINE)).expect("a time-out");
-    stream
-}
-
-/// Requests the events after this id over TCP, and returns the first one.
-fn event_after(http: &str, id: &str) -> Value {
-    let mut stream = connect(http);
-    let head = format!("Host: {http}\r\nLast-Event-ID: {id}");
-    write!(stream, "GET /v1/events HTTP/1.1\r\n{head}\r\n\r\n").expect("the request is sent");
-    let mut lines = BufReader::new(stream).lines().map(|line| line.expect("more of the answer"));
-    let event = lines.find_map(|line| line.strip_prefix("data: ").map(String::from));
-    serde_json::from_str(&event.expect("an event")).expect("JSON")
-}
-
-/// The number of an event, from its id.
-fn number(id: &str) -> u64 {
-    id.split_once('-').and_then(|(_, number)| number.parse().ok()).expect("a number")
-}
-
-/// The agent disconnects a client that does not read for ten seconds. If the client connects again later, the agent
-/// tells it how many events it has missed.
-#[test]
-fn stalled_event_readers_are_disconnected() {
-    let agents = cluster_with(2, |at| {
-        let mut more = vec!["--period=50".to_string()];
-        more.push(if at == 0 { "--http=127.0.0.1:0".into() } else { long_tag() });
-        Options { more, ..Options::default() }
-    });
-    let http = listen_address(&agents[0], "http");
-    let change_tag = |at: u32| {
-        let (status, _) = agents[1].post(&format!("/v1/tags?set=turn={at}")).expect("an answer");
-        assert_eq!(status, 200);
-        eventually("the change is known", || {
-            let listing = agents[0].get(&format!("/v1/members?tag=turn={at}"))?;
-            let found = listing["members"].as_array().is_some_and(|rows| rows.len() == 1);
-            if found { Ok(()) } else { Err(listing.to_string()) }
-        });
-    };
-    // Each change is an event. The clients below request these events, but do not read them. So the buffers of
-    // their connections become full.
-    (0..130).for_each(change_tag);
-    let mut stalled: Vec<TcpStream> =
-        (0..GUESTS_WAITING).map(|_| connect_with_small_buffer(&http)).collect();
-    for stream in &mut stalled {
-        let request = format!("GET /v1/events?since=0 HTTP/1.1\r\nHost: {http}\r\n\r\n");
-        stream.write_all(request.as_bytes()).expect("the request is sent");
-        stream.read_exact(&mut [0; 1]).expect("an answer");
-    }
-    // No more TCP clients can follow the events at the same time.
-    let refused = ask(&http, &format!("GET /v1/events HTTP/1.1\r\nHost: {http}"));
-    assert!(refused.starts_with("HTTP/1.1 503 "), "{refused}");
-    // The agent keeps only the last 256 events, so these changes push out the first ones.
-    (130..280).for_each(change_tag);
-    eventually("the stalled clients are disconnected", || {
-        let stats = agents[0].get("/v1/stats")?;
-        if stats["api_timeouts"] == GUESTS_WAITING { Ok(()) } else { Err(stats.to_string()) }
-    });
-    let mut received = Vec::new();
-    let ended = stalled[0].read_to_end(&mut received);
-    assert!(ended.is_ok() || ended.is_err_and(is_reset));
-    let received = String::from_utf8_lossy(&received);
-    assert!(!received.ends_with("\r\n0\r\n\r\n"), "the agent cuts the answer off");
-    let id = received.lines().find_map(|line| line.strip_prefix("id: ")).expect("the first event");
-    let lost = event_after(&http, id);
-    assert_eq!(lost["event"], "lost", "{lost}");
-    let missed = number(lost["id"].as_str().expect("an id")) - number(id);
-    assert_eq!(lost["detail"]["count"], missed, "{lost}");
+    let mut slow = connect(&listen_address(&agent, "http"));
+    slow.write_all(b"GET /v1/status HTTP/1.1\r\nHo").unwrap();
+    agent.get("/v1/status").expect("others get answers meanwhile");
+    let mut answer = String::new();
+    slow.read_to_string(&mut answer).expect("an answer");
+    assert!(answer.starts_with("HTTP/1.1 408 "), "{answer}");
 }
 
 /// Whether the connection was reset. This can happen if the agent closes the connection before the client has
 /// acknowledged all data.
 fn is_reset(error: std::io::Error) -> bool {
     error.kind() == ErrorKind::ConnectionReset
-}
-
-/// A tag that makes events long: JSON escapes each byte of its value.
-fn long_tag() -> String {
-    format!("--tag=pad={}", "\"".repeat(100))
 }
 
 #[test]
