@@ -140,7 +140,11 @@ fn find<'e, 'a: 'e, 'r, const N: usize>(
         found = Err((StatusCode::Method, ""));
     }
     if request.listener != UNIX {
-        let changes = request.verb != Verb::Get || found.is_ok_and(|(it, _)| !it.only_reads());
+        let changes = request.verb != Verb::Get
+            || found.map_or_else(
+                |(status, _)| status == StatusCode::Method,
+                |(it, _)| !it.only_reads(),
+            );
         check_guest(request, changes, api.node.status().own.name)
             .map_err(|why| (StatusCode::Forbidden, why))?;
     }

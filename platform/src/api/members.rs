@@ -1,6 +1,7 @@
 //! The members, and what changes this node among them: `join`, `leave`, `forget` and `tags`.
 
 use midge::config::are_tags;
+use midge::limits::TAGS_BYTES;
 use midge::{Address, ConfigError, ForgetError, Instant, JoinError, Member, State};
 
 use super::call::{Call, Outcome};
@@ -16,6 +17,9 @@ use crate::sys::json::{Tags, Text, Texts};
 use crate::sys::text::parse_id;
 
 pub(super) const STATES: [State; 4] = [State::Alive, State::Suspect, State::Failed, State::Left];
+
+/// The longest argument that names a member.
+const NODE_BYTES: usize = 64;
 
 const KEPT_CLAIM: &str =
     "the claim still names this cluster, so a new node has to take it over first. See the log";
@@ -117,6 +121,9 @@ pub(super) fn find<const N: usize>(
 ) -> Result<Address, (StatusCode, &'static str)> {
     if let Ok(address) = parse_address(node, DEFAULT_PORT) {
         return Ok(address);
+    }
+    if node.len() > NODE_BYTES {
+        return Err((StatusCode::BadRequest, "too long for a name"));
     }
     let id = parse_id(node).filter(|id| *id != 0);
     let (mut all, mut meant) = ((0, Address::NONE), (0, Address::NONE));
@@ -222,7 +229,9 @@ pub(super) fn change_tags<const N: usize>(
             (Some(tag), None) if tag.contains(',') => {
                 return Err(call.invalid("set", &"a tag has no comma; set each tag separately"));
             }
-            (None, Some(key)) if key.contains('=') || key.contains(',') => {
+            (None, Some(key))
+                if key.contains('=') || key.contains(',') || key.len() > TAGS_BYTES =>
+            {
                 return Err(call.invalid("remove", &"give only the key of one tag"));
             }
             (Some(tag), None) if holds => {

@@ -194,7 +194,9 @@ impl Display for ClockValues<'_, '_> {
         let Self { time, bound_ns, .. } = *self;
         let types::Clock { status, source, trouble, .. } = self.fields();
         let (ppm, most_ms) = (time.max_drift_ppm, time.widest_ns / 2 / NS_PER_MS);
-        if time.is_absent() {
+        if time.is_absent() && time.is_required {
+            return f.write_str("no ClockBound; without it, this node neither votes nor leads\n");
+        } else if time.is_absent() {
             f.write_str("no ClockBound; leases ")?;
         } else {
             let unbounded = if bound_ns.is_none() { ", time is unbounded" } else { "" };
@@ -323,8 +325,10 @@ pub(super) fn readiness<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_
         "this node may vote, and waits for its disk, or until promise_ms has passed since its start"
     } else if voting.awaits_replacement {
         "this node has lost its vote in a restart, and waits until the leader has replaced that voter"
-    } else if status.seeds.is_empty() {
-        "not joined yet: names do not resolve, or --join-file or --join-cmd has given no address"
+    } else if status.seeds.is_empty() && api.seeds.has_unresolved() {
+        "not joined yet: names do not resolve"
+    } else if status.seeds.is_empty() && api.seeds.is_waiting() {
+        "not joined yet: waiting for --join-file or --join-cmd"
     } else if voting.awaits_council && status.joined {
         "this node may have to replace a voter, but has not found the council; see: midge status"
     } else {

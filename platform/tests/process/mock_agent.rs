@@ -262,8 +262,7 @@ fn answer_is_sent_again_while_the_agent_is_busy() {
 #[test]
 fn events_command_ends_when_its_output_is_closed_although_no_event_comes() {
     // A command that read on would find the answer cut off, and fail.
-    let agent =
-        MockAgent::start(|_| (200, "Content-Length: 9\r\n", "\n".into()));
+    let agent = MockAgent::start(|_| (200, "Content-Length: 9\r\n", "\n".into()));
     // A socket does not depend on copies of its descriptor, which the children of other tests may hold for a moment.
     let (reader, writer) = UnixStream::pair().unwrap();
     reader.shutdown(std::net::Shutdown::Both).unwrap();

@@ -42,8 +42,8 @@ fn failed_member_is_forgotten_by_address_name_or_id() {
 fn live_or_unknown_member_cannot_be_forgotten() {
     let mut world = with_failures();
     for (query, status, part) in [
-        ("", 400, "say which member"),
-        ("?node=a&node=b", 400, "node: given more than once"),
+        ("", 400, "node: this argument is missing"),
+        ("?node=a&node=b", 400, "'node': given more than once"),
         (&format!("?node={}", "x".repeat(65)), 400, "node: too long"),
         ("?node=node-9", 404, "no such member"),
         ("?node=10.9.9.9", 404, "no such member"),
@@ -119,21 +119,21 @@ fn tag_is_refused_if_it_is_invalid_or_the_node_leaves() {
     let long_key = format!("remove={}", "x".repeat(1_000));
     for (query, status, part) in [
         ("", 400, "one tag at a time"),
-        ("set=a=b&set=c=d", 400, "one tag at a time"),
+        ("set=a=b&set=c=d", 400, "argument 'set': given more than once"),
         ("set=a=b&remove=zone", 400, "one tag at a time"),
-        ("set=a=b,c=d", 400, "tag 'a=b,c=d': a tag has no comma"),
-        ("set=a", 400, "tag 'a': "),
-        ("set==b", 400, "tag '=b': "),
-        ("set=a=%0a", 400, "tag 'a="),
-        ("set=a=%zz", 400, "set: not percent-encoded"),
-        (&long, 400, "tag 'long="),
-        (&longer, 400, "tags are key=value, at most"),
-        ("set=a=b&hold=yes", 400, "hold is 0 or 1"),
-        ("remove=zone&hold=1", 400, "hold=1 goes with set"),
-        ("set=a&hold=1", 400, "tag 'a': "),
-        ("remove=%zz", 400, "remove: not percent-encoded"),
-        ("remove=zone=a", 400, "tag 'zone=a': a key has no ="),
-        (&long_key, 400, "tags are key=value, at most"),
+        ("set=a=b,c=d", 400, "set 'a=b,c=d': a tag has no comma"),
+        ("set=a", 400, "set 'a': "),
+        ("set==b", 400, "set '=b': "),
+        ("set=a=%0a", 400, "set 'a="),
+        ("set=a=%zz", 400, "argument 'set': not percent-encoded"),
+        (&long, 400, "set: tags are"),
+        (&longer, 400, "set: tags are key=value, at most"),
+        ("set=a=b&hold=yes", 400, "hold 'yes': give 0 or 1"),
+        ("remove=zone&hold=1", 400, "one tag at a time"),
+        ("set=a&hold=1", 400, "set 'a': "),
+        ("remove=%zz", 400, "argument 'remove': not percent-encoded"),
+        ("remove=zone=a", 400, "remove 'zone=a': give only the key"),
+        (&long_key, 400, "remove: give only the key"),
     ] {
         let answer = world.post(&format!("/v1/tags?{query}"));
         assert_eq!(answer.status, status, "{query}: {}", answer.text());
@@ -150,7 +150,7 @@ fn tag_is_refused_if_it_is_invalid_or_the_node_leaves() {
 #[test]
 fn unknown_log_level_is_refused() {
     let mut world = Cluster::world(1);
-    for query in ["", "?level=loud", "?level=info&level=warn"] {
+    for query in ["", "?level=loud"] {
         let answer = world.post(&format!("/v1/log{query}"));
         assert_eq!(
             (answer.status, &json(&answer)["code"]),

@@ -182,20 +182,16 @@ fn request_that_waits_ends_with_503_when_the_agent_leaves() {
     assert_eq!((answer.status, &json(&answer)["code"]), (503, &"not_ready".into()));
 }
 
-/// If the leader answers many requests in one datagram, these answers do not name the holder.
 #[test]
 fn each_of_many_waiting_clients_learns_that_the_lock_is_held() {
     let mut world = founded(2, 1);
     world.acquire_on_second_node("a", 1);
     let clients: Vec<_> = (0..20).map(|_| world.send_request("PUT /v1/locks/a?wait=3")).collect();
-    let mut unnamed = 0;
     for mut client in clients {
         let answer = json(&world.answer_within(&mut client, 4_000).expect("an answer"));
         let error = answer["error"].as_str().unwrap();
-        assert!(error.starts_with("the lock is held") && answer["code"] == "held", "{answer}");
-        unnamed += usize::from(error == "the lock is held");
+        assert!(error.starts_with("the lock is held by ") && answer["code"] == "held", "{answer}");
     }
-    assert!(unnamed > 0);
 }
 
 #[test]

@@ -175,12 +175,12 @@ fn every_node_can_show_and_change_the_constants() {
         for (query, status, part) in [
             ("", 400, "say what to change"),
             ("lese_ms=1", 400, "argument 'lese_ms': unknown"),
-            ("lease_ms=2s", 400, "give each constant once, as a number"),
-            ("lease_ms=1&lease_ms=1", 400, "give each constant"),
-            ("lease_ms=99999999999", 400, "out of range"),
+            ("lease_ms=2s", 400, "lease_ms '2s': give a number"),
+            ("lease_ms=1&lease_ms=1", 400, "argument 'lease_ms': given more than once"),
+            ("lease_ms=99999999999", 400, "lease_ms '99999999999': give a number from"),
             ("lease_ms=100", 400, "out of range"),
             ("voters=2", 400, "out of range"),
-            ("voters=259", 400, "out of range"),
+            ("voters=259", 400, "voters '259': give a number from 0 to 7"),
             ("lease_ms=4000&promise_ms=4000", 409, "to raise both, raise the longest promise"),
         ] {
             let (given, answer) = world.request_json(&format!("POST /v1/config?{query}"));
@@ -248,7 +248,7 @@ fn last_voter_recovers_the_council_by_force() {
     for (query, status, part) in [
         ("", 400, "GET /v1/recover shows which voters remain"),
         ("?force=0", 400, "GET /v1/recover"),
-        ("?force=yes", 400, "GET /v1/recover"),
+        ("?force=yes", 400, "force 'yes'"),
         ("?force=1", 409, why),
     ] {
         let (given, answer) = world.request_json(&format!("POST /v1/recover{query}"));

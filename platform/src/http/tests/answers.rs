@@ -319,7 +319,7 @@ fn waiting_answer_goes_on_at_its_deadline() {
 fn stream_goes_on_after_each_wake() {
     let mut world = World::new();
     let mut client = world.ask(&get("/feed"));
-    assert!(client.text().ends_with("\r\n\r\n006\r\nbegin\n\r\n"), "sent at once");
+    assert!(client.text().ends_with("\r\n\r\n6\r\nbegin\n\r\n"), "sent at once");
     world.server.wake();
     world.advance_clock(Duration::from_secs(3600));
     world.app.open = true;
