@@ -57,19 +57,12 @@ fn is_blank(c: char) -> bool {
     c.is_whitespace() || c == '\u{200b}' || c == '\u{feff}'
 }
 
-/// Splits a text in UTF-8 or UTF-16 into lines, and removes their comments. Lines that the agent cannot read become
-/// empty:
-///
-/// - lines that are not valid UTF-8,
-/// - UTF-16 lines that have more than 1,024 bytes after the conversion to UTF-8.
+/// Splits a text in UTF-8 or UTF-16 into lines, and removes their comments. A line of invalid UTF-8 becomes empty.
 fn lines(text: &[u8]) -> Vec<String> {
     let (text, order) = match text {
         [0xef, 0xbb, 0xbf, rest @ ..] => (rest, None),
         [0xff, 0xfe, rest @ ..] => (rest, Some(u16::from_le_bytes as fn([u8; 2]) -> u16)),
         [0xfe, 0xff, rest @ ..] => (rest, Some(u16::from_be_bytes as _)),
-        // In UTF-16, an ASCII character has one byte that is 0. So this text is UTF-16 without a byte order mark.
-        [1..=255, 0, ..] => (text, Some(u16::from_le_bytes as _)),
-        [0, 1..=255, ..] => (text, Some(u16::from_be_bytes as _)),
         _ => (text, None),
     };
     let Some(order) = order else {
@@ -83,6 +76,5 @@ fn lines(text: &[u8]) -> Vec<String> {
         char::decode_utf16(line.iter().copied()).map(|c| c.unwrap_or('?')).collect()
     };
     let lines = units.split(|unit| [10, 13].contains(unit)).map(to_text);
-    let lines = lines.map(|line| line.split('#').next().unwrap_or_default().to_string());
-    lines.map(|line| if line.len() > 1_024 { String::new() } else { line }).collect()
+    lines.map(|line| line.split('#').next().unwrap_or_default().to_string()).collect()
 }
