@@ -26,7 +26,7 @@ pub struct Config<'a> {
     /// The address at which the other members reach this node.
     pub advertise: Address,
     /// The time when the node starts, in Unix milliseconds, below 2^42. A node without a clock can give the number of
-    /// its earlier starts instead, or 0. From [the year 2074](crate::limits::EPOCH_RUMOUR_END) on, the node tells other
+    /// its earlier starts instead, or 0. From the year 2074 on, the node tells other
     /// members the epoch 0.
     pub epoch: u64,
     /// The protocol period in milliseconds, 50 to 60,000; the same on every node (default 1,000).
@@ -75,7 +75,7 @@ impl<'a> Config<'a> {
     }
 
     /// Checks that each field is valid. `capacity` is the number of rows in the member table.
-    pub fn validate(&self, capacity: usize) -> Result<(), ConfigError> {
+    pub(crate) fn validate(&self, capacity: usize) -> Result<(), ConfigError> {
         if !(1..=MEMBERS_MAX).contains(&capacity) {
             return Err(ConfigError::Capacity);
         }

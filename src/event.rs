@@ -1,8 +1,4 @@
 //! Events: what has changed, for the application.
-//!
-//! Events that the application has not read yet are merged, so they need only a fixed amount of memory. An event about
-//! a member, the leader or the voters tells the state at the time of reading. A report of a problem may be out of date
-//! when it is read.
 
 use crate::address::Address;
 use crate::council::Term;
@@ -27,7 +23,11 @@ pub enum Change {
     Forgotten,
 }
 
-/// One event. The [module](self) explains events that are read late.
+/// What has changed.
+///
+/// Events that the application has not read yet are merged, so they need only a fixed amount of memory. An event about
+/// a member, the leader or the voters tells the state at the time of reading. A report of a problem may be out of date
+/// when it is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {

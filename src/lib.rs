@@ -75,9 +75,9 @@
 //! # Result::Ok(())
 //! ```
 //!
-//! Start with the module [`node`], which connects the parts. [`member`] decides who is alive, and [`council`] elects
+//! Start with the module [`node`], which connects the parts. [`Swim`] decides who is alive, and [`council`] elects
 //! the leader. Drivers can add [`lock`] and [`message`] to a node. Firmware that needs only membership drives a
-//! [`Swim`] alone.
+//! `Swim` alone.
 #![no_std]
 #![forbid(unsafe_code)]
 #![warn(missing_docs)]
@@ -90,25 +90,27 @@ extern crate std;
 #[cfg(test)]
 const MIRI_DIVISOR: u32 = if cfg!(miri) { 100 } else { 1 };
 
-pub mod address;
+mod address;
 pub mod clockbound;
 pub mod config;
 pub mod council;
-pub mod event;
+mod event;
 mod id;
 mod incarnation;
 pub mod limits;
 pub mod lock;
-pub mod member;
+mod member;
 pub mod message;
 mod names;
 pub mod node;
-pub mod reject;
+mod reject;
+#[doc(hidden)]
 pub mod rng;
 mod rules;
 pub mod seal;
 mod siphash;
-pub mod time;
+mod time;
+#[doc(hidden)]
 pub mod wire;
 #[doc(hidden)]
 pub mod words;
@@ -121,3 +123,4 @@ pub use member::{ForgetError, Incarnation, JoinError, Member, State, Stats, Stat
 pub use node::{Leadership, Node, Transmit, Validity};
 pub use reject::Reject;
 pub use time::{Duration, Instant, TimeWindow};
+pub use wire::{Refusal, Token};

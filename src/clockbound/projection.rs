@@ -7,7 +7,7 @@ use crate::time::TimeWindow;
 use crate::words::line;
 
 /// If a segment is older than this, its clock counts as free-running, even if the segment says that it is synchronised.
-pub const FREE_RUNNING_GRACE_NS: i64 = 60_000_000_000;
+pub(crate) const FREE_RUNNING_GRACE_NS: i64 = 60_000_000_000;
 
 /// If a reading is earlier than the segment by this time or more, the clock was reset, or the segment is from another
 /// boot or machine. A shorter time is normal, because clocks are coarse, and the counters of two processors differ.

@@ -134,7 +134,7 @@ impl Header {
     /// # Errors
     ///
     /// [`SegmentError::NeverWritten`] if the generation is 0, [`SegmentError::Busy`] if it is odd.
-    pub const fn check_generation(&self) -> Result<(), SegmentError> {
+    pub(crate) const fn check_generation(&self) -> Result<(), SegmentError> {
         check_generation(self.generation)
     }
 }

@@ -334,7 +334,7 @@ impl Kernel {
     }
 
     /// Rule 12: this node leads until this instant at most.
-    pub const fn set_right(&mut self, until: Instant) {
+    pub(crate) const fn set_right(&mut self, until: Instant) {
         self.right_until = until;
     }
 
@@ -1228,7 +1228,7 @@ impl Kernel {
     }
 
     /// This node leads no more, and starts no election. It still votes.
-    pub fn retire(&mut self, now: &Now) {
+    pub(crate) fn retire(&mut self, now: &Now) {
         self.is_retired = true;
         self.step_down(now);
     }

@@ -32,7 +32,7 @@ impl LeaseEnd {
 
     /// Whether the lease certainly still lasts on each clock.
     #[must_use]
-    pub fn is_ahead(&self, now: &Now) -> bool {
+    pub(crate) fn is_ahead(&self, now: &Now) -> bool {
         let is_ahead =
             |it: TimeWindow| self.true_ns == NO_TRUE_TIME || it.latest_ns() < self.true_ns;
         now.mono < self.mono && now.window.is_none_or(is_ahead)

@@ -37,7 +37,6 @@ mod view;
 mod voters;
 
 pub(crate) use announcement::Elected;
-pub use announcement::{Announcement, Word};
 use announcement::{Announcements, Finding};
 use claim::Claim;
 pub use claim::ClaimCall;
@@ -47,20 +46,29 @@ pub use constants::{CLAIM_LEASE_MS, Changes, Constants, PROMISE_MS_MAX};
 use departure::Departure;
 pub use entry::{ENTRY_BYTES, Entry, EntryError, EntryState, EntryText};
 use founding::Founding;
-pub use founding::{FoundError, Intent, Obstacle, RecoverError};
-pub use kernel::{ChangeError, Followed, Kernel, NoLease, Peer, Role, Round, Settings};
-pub use lease::{LeaseEnd, NO_TRUE_TIME, Now, Promise};
+pub use founding::{FoundError, Obstacle, RecoverError};
+pub use kernel::{ChangeError, Kernel, NoLease, Role, Round};
+pub use lease::{LeaseEnd, Now};
 pub use members::{JOB_TAG, JOB_TAG_DELAY, may_vote};
-pub use message::{Ack, Append, Beat, Body, Message, Mood, Report, Standing};
 pub use record::{Record, State};
 pub(crate) use reports::Reports;
 use requests::Requests;
-pub use requests::{Answered, Ask, LeaderRequest, REQUEST_TIMEOUT, Reply};
-pub use rules::{Rule, Rules};
-pub use section::Section;
+pub use requests::{LeaderRequest, REQUEST_TIMEOUT, Reply};
 use steward::Steward;
 pub use term::{CouncilId, NOBODY, Term, Version};
 pub use view::{Leadership, Validity, VoterStatus};
+// For tests, fuzzers and `midge decode`.
+#[doc(hidden)]
+pub use {
+    announcement::{Announcement, Word},
+    founding::Intent,
+    kernel::{Followed, Peer, Settings},
+    lease::{NO_TRUE_TIME, Promise},
+    message::{Ack, Append, Beat, Body, Message, Mood, Report, Standing},
+    requests::{Answered, Ask},
+    rules::{Rule, Rules},
+    section::Section,
+};
 
 use crate::address::Address;
 use crate::config::Config;

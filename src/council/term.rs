@@ -29,7 +29,7 @@ impl CouncilId {
 
     /// Rule 10: whether this council comes first.
     #[must_use]
-    pub fn precedes(self, other: Self) -> bool {
+    pub(crate) fn precedes(self, other: Self) -> bool {
         (self.recoveries, Reverse(self.id)) > (other.recoveries, Reverse(other.id))
     }
 

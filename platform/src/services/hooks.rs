@@ -87,8 +87,8 @@ fn is_replaced(events: &Events, record: &EventRecord) -> bool {
 #[cfg(test)]
 mod tests {
     use midge::council::Term;
-    use midge::event::{Change, Event};
     use midge::{Address, Config, Incarnation, Instant, Node, State};
+    use midge::{Change, Event};
 
     use super::*;
     use crate::programs::children::{INPUT_BYTES, VARIABLES_BYTES};

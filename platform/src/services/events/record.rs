@@ -4,11 +4,11 @@ use core::fmt;
 
 use heapless::String;
 use log::Level;
-use midge::event::{Change, Event};
 use midge::limits::{NAME_BYTES, SHORT_TAGS_BYTES};
 use midge::wire::{LongDetails, Refusal};
 use midge::words::line;
 use midge::{Address, Incarnation, Member, Node, State};
+use midge::{Change, Event};
 use serde::{Serialize, Serializer};
 
 use crate::clock::{Trouble, TrueTime};

@@ -1,6 +1,6 @@
 //! Tests of events: their text, their JSON and their ids.
 
-use midge::event::Change;
+use midge::Change;
 use midge::wire::Refusal;
 use midge::{Address, Config, Duration, Incarnation, Instant, State};
 use serde_json::{Value as Json, json};
