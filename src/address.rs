@@ -2,16 +2,17 @@
 
 use core::fmt;
 use core::hash::{Hash, Hasher};
-use core::net::{IpAddr, Ipv6Addr, SocketAddr};
+use core::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::bytes::Bytes;
 
 /// An IPv4 or IPv6 address with a port, which identifies a member.
 ///
 /// An IPv4 address is stored as an IPv4-mapped IPv6 address (RFC 4291 section 2.5.5.2), as dual-stack sockets report
 /// it. If all bytes are zero, the value is [`NONE`](Self::NONE).
-#[derive(Clone, Copy, Default, Eq, PartialOrd, Ord, Deserialize)]
-#[serde(from = "SocketAddr")]
+#[derive(Clone, Copy, Default, Eq, PartialOrd, Ord)]
 pub struct Address {
     ip: [u8; 16],
     port: u16,
@@ -77,18 +78,9 @@ impl Address {
     /// Whether a node can have this address. `0.0.0.0`, `::`, multicast addresses, the IPv4 broadcast address and port
     /// 0 are not usable. The node does not send to them, and ignores datagrams from them.
     pub fn is_usable(&self) -> bool {
-        let host = match self.octets_v4() {
-            Some(octets) => is_host_v4(octets),
-            None => self.ip[0] != 0xff && self.ip != [0; 16],
-        };
-        host && self.port != 0
+        let ip = self.ip();
+        self.port != 0 && !ip.is_unspecified() && !ip.is_multicast() && ip != Ipv4Addr::BROADCAST
     }
-}
-
-/// Whether an IPv4 address can belong to one host.
-pub(crate) const fn is_host_v4(octets: [u8; 4]) -> bool {
-    let ip = u32::from_be_bytes(octets);
-    ip != 0 && ip != u32::MAX && ip >> 28 != 0b1110
 }
 
 impl PartialEq for Address {
@@ -137,11 +129,34 @@ impl fmt::Debug for Address {
     }
 }
 
+/// An address in a datagram or on disk. It has the same bytes as a [`SocketAddr`].
+#[derive(Serialize, Deserialize)]
+enum Encoded {
+    V4(Bytes<4>, u16),
+    V6(Bytes<16>, u16),
+}
+
 impl Serialize for Address {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
             return serializer.collect_str(self);
         }
-        SocketAddr::from(*self).serialize(serializer)
+        match self.octets_v4() {
+            Some(octets) => Encoded::V4(Bytes(octets), self.port),
+            None => Encoded::V6(Bytes(self.ip), self.port),
+        }
+        .serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Address {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        if deserializer.is_human_readable() {
+            return SocketAddr::deserialize(deserializer).map(Self::from);
+        }
+        Ok(match Encoded::deserialize(deserializer)? {
+            Encoded::V4(Bytes(octets), port) => Self::v4(octets, port),
+            Encoded::V6(Bytes(octets), port) => Self::v6(octets, port),
+        })
     }
 }

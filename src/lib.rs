@@ -91,6 +91,7 @@ extern crate std;
 const MIRI_DIVISOR: u32 = if cfg!(miri) { 100 } else { 1 };
 
 mod address;
+mod bytes;
 pub mod clockbound;
 pub mod config;
 pub mod council;

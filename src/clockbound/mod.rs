@@ -16,7 +16,7 @@ use core::fmt;
 use crate::words::line;
 
 pub use fraction::Fraction;
-pub use projection::{Bounded, ClockError, FREE_RUNNING_GRACE_NS, Reading};
+pub use projection::{Bounded, ClockError, Reading};
 pub use segment::{
     GENERATION_OFFSET, HEADER_BYTES, Header, Layout, SEGMENT_BYTES_MAX, Segment, VERSION_OFFSET,
 };

@@ -4,6 +4,7 @@ use std::format;
 use std::vec;
 use std::vec::Vec;
 
+use super::projection::FREE_RUNNING_GRACE_NS;
 use super::*;
 use crate::rng::Rng;
 use crate::time::TimeWindow;

@@ -6,10 +6,10 @@ use core::marker::PhantomData;
 
 use postcard::de_flavors::Flavor;
 use postcard::{Deserializer, UnexpectedEnd};
-use serde::ser::SerializeTuple;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::Builder;
+use crate::bytes;
 
 /// Takes a value from the front of `bytes`. `None` if they end too early, or are not the shortest encoding of a value.
 /// The caller checks whether the value makes sense.
@@ -107,39 +107,6 @@ impl<'a, T: Deserialize<'a> + Serialize> Serialize for Items<'a, T> {
         if serializer.is_human_readable() {
             return serializer.collect_seq(*self);
         }
-        serialize_rest(self.0, serializer)
-    }
-}
-
-/// Bytes without their length, at the end of a body.
-pub(super) fn serialize_rest<S: Serializer>(
-    bytes: &[u8],
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
-    let mut tuple = serializer.serialize_tuple(bytes.len())?;
-    bytes.iter().try_for_each(|byte| tuple.serialize_element(byte))?;
-    tuple.end()
-}
-
-/// For `#[serde(with = …)]`: a number with all its bytes, in little-endian order. One of more than 16 bits is an id or a
-/// hash, which people see in hexadecimal digits.
-pub(crate) mod fixed {
-    use core::fmt::LowerHex;
-
-    use postcard::fixint::LE;
-    pub(crate) use postcard::fixint::le::deserialize;
-    use serde::{Serialize, Serializer};
-
-    pub(crate) fn serialize<T, S>(number: &T, serializer: S) -> Result<S::Ok, S::Error>
-    where
-        T: Copy + LowerHex + Serialize,
-        LE<T>: Serialize,
-        S: Serializer,
-    {
-        match (serializer.is_human_readable(), size_of::<T>()) {
-            (false, _) => postcard::fixint::le::serialize(number, serializer),
-            (true, ..=2) => number.serialize(serializer),
-            (true, bytes) => serializer.collect_str(&format_args!("{number:00$x}", 2 * bytes)),
-        }
+        bytes::serialize(self.0, serializer)
     }
 }

@@ -5,7 +5,7 @@ use core::fmt::Write;
 use heapless::String;
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::body::{serialize_rest, take};
+use super::body::take;
 use super::fields::{Token, if_present};
 use super::{Builder, crc_32c, fixed, kind};
 use crate::limits::{PROTOCOLS, SHORT_NAME_BYTES, SHORT_TAGS_BYTES};
@@ -51,7 +51,7 @@ fn later<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error>
     if serializer.is_human_readable() {
         return Some(bytes.len()).filter(|len| *len > 0).serialize(serializer);
     }
-    serialize_rest(bytes, serializer)
+    crate::bytes::serialize(bytes, serializer)
 }
 
 impl<'a> Details<'a> {

@@ -8,19 +8,26 @@ use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::address::Address;
+use crate::bytes::Bytes;
 use crate::incarnation::Incarnation;
 
 /// Four bytes that nobody can guess, such as the number of a probe. A peer that sends them back proves that it has
 /// received them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Token(pub [u8; 4]);
+
+impl<'de> Deserialize<'de> for Token {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Bytes::deserialize(deserializer).map(|Bytes(bytes)| Self(bytes))
+    }
+}
 
 impl Serialize for Token {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         if serializer.is_human_readable() {
             return super::fixed::serialize(&u32::from_be_bytes(self.0), serializer);
         }
-        self.0.serialize(serializer)
+        Bytes(self.0).serialize(serializer)
     }
 }
 
@@ -33,27 +40,27 @@ impl Serialize for Bare<'_> {
         if serializer.is_human_readable() {
             return address.serialize(serializer);
         }
-        let port = address.port().to_le_bytes();
+        let port = Bytes(address.port().to_le_bytes());
         match address.octets_v4() {
-            Some(octets) => (octets, port).serialize(serializer),
-            None => (address.octets(), port).serialize(serializer),
+            Some(octets) => (Bytes(octets), port).serialize(serializer),
+            None => (Bytes(*address.octets()), port).serialize(serializer),
         }
     }
 }
 
 /// An incarnation in a datagram: 6 bytes for the epoch, and a varint.
 #[derive(Serialize, Deserialize)]
-pub(super) struct Packed([u8; 6], u32);
+pub(super) struct Packed(Bytes<6>, u32);
 
 impl From<Incarnation> for Packed {
     fn from(Incarnation { epoch, refutation }: Incarnation) -> Self {
         let [low @ .., _, _] = epoch.to_le_bytes();
-        Self(low, refutation)
+        Self(Bytes(low), refutation)
     }
 }
 
 impl From<Packed> for Incarnation {
-    fn from(Packed([a, b, c, d, e, f], refutation): Packed) -> Self {
+    fn from(Packed(Bytes([a, b, c, d, e, f]), refutation): Packed) -> Self {
         Self { epoch: u64::from_le_bytes([a, b, c, d, e, f, 0, 0]), refutation }
     }
 }
@@ -89,13 +96,23 @@ pub(super) fn next<'de, T: Deserialize<'de>, A: SeqAccess<'de>>(
     fields.next_element()?.ok_or_else(|| Error::custom("a field is missing"))
 }
 
+pub(super) fn next_bytes<'de, A: SeqAccess<'de>, const N: usize>(
+    fields: &mut A,
+) -> Result<[u8; N], A::Error> {
+    next(fields).map(|Bytes(bytes)| bytes)
+}
+
 /// The next field, which is a [`Bare`] address.
 pub(super) fn next_address<'de, A: SeqAccess<'de>>(
     fields: &mut A,
     is_v6: bool,
 ) -> Result<Address, A::Error> {
-    let host = if is_v6 { Address::v6(next(fields)?, 0) } else { Address::v4(next(fields)?, 0) };
-    Ok(host.with_port(u16::from_le_bytes(next(fields)?)))
+    let host = if is_v6 {
+        Address::v6(next_bytes(fields)?, 0)
+    } else {
+        Address::v4(next_bytes(fields)?, 0)
+    };
+    Ok(host.with_port(u16::from_le_bytes(next_bytes(fields)?)))
 }
 
 /// `flag` if `is_set`, and otherwise 0.

@@ -5,8 +5,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Builder;
 use super::crc_32c::crc_32c_of_parts;
-use super::fields::{Bare, Flagged, Packed, deserialize_flagged, flag_if, next, next_address};
+use super::fields::{
+    Bare, Flagged, Packed, deserialize_flagged, flag_if, next, next_address, next_bytes,
+};
 use crate::address::Address;
+use crate::bytes::Bytes;
 use crate::incarnation::Incarnation;
 
 /// The version of the datagram format. Raise it if older nodes would misread or reject the new datagrams.
@@ -93,7 +96,7 @@ impl Serialize for Header {
             | flag_if(self.leaving, LEAVING)
             | flag_if(!self.mood.stays(), SHUTTING_DOWN)
             | flag_if(self.mood == Mood::Stops, KEEPS_RECORD);
-        (flags, Bare(advertised), Packed::from(self.incarnation), self.digest.to_le_bytes())
+        (flags, Bare(advertised), Packed::from(self.incarnation), Bytes(self.digest.to_le_bytes()))
             .serialize(serializer)
     }
 }
@@ -115,7 +118,7 @@ impl Flagged for Header {
                 (_, is_v6) => Some(next_address(fields, is_v6)?),
             },
             incarnation: next::<Packed, _>(fields)?.into(),
-            digest: u32::from_le_bytes(next(fields)?),
+            digest: u32::from_le_bytes(next_bytes(fields)?),
             partial: has(PARTIAL),
             wants_details: has(WANTS_DETAILS),
             leaving: has(LEAVING),

@@ -19,7 +19,6 @@ mod section;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub(crate) use body::fixed;
 pub use body::{Items, decode, take};
 pub use builder::Builder;
 pub use crc_32c::crc_32c;
@@ -31,3 +30,5 @@ pub use header::{Header, Mood, VERSION};
 pub use section::{
     Buckets, Challenge, Page, PageRequest, PingReq, Refusal, Refused, Rumour, Rumours, Section,
 };
+
+pub(crate) use crate::bytes::fixed;
