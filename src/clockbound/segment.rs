@@ -103,8 +103,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// Decodes a header in the byte order of the machine. Does not check the generation:
-    /// [`check_generation`](Self::check_generation) does.
+    /// Decodes a header in the byte order of the machine. Does not check the generation.
     ///
     /// # Errors
     ///
@@ -127,15 +126,6 @@ impl Header {
             return Err(SegmentError::Size);
         }
         Ok(())
-    }
-
-    /// Checks that the segment was completely written when the header was copied.
-    ///
-    /// # Errors
-    ///
-    /// [`SegmentError::NeverWritten`] if the generation is 0, [`SegmentError::Busy`] if it is odd.
-    pub(crate) const fn check_generation(&self) -> Result<(), SegmentError> {
-        check_generation(self.generation)
     }
 }
 

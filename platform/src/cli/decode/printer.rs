@@ -3,7 +3,7 @@
 //! In text, a field is its name and its value, and each item of an outer list has a line of its own. Fields that are
 //! `None` or `false` are left out. The fields of a value whose name is empty stand among those around it.
 
-use std::fmt::{Display, Error, Result, Write};
+use std::fmt::{self, Display, Write};
 
 use serde::Serialize;
 use serde::ser::{self, Impossible, Serializer};
@@ -13,13 +13,32 @@ use crate::sys::text::Quoted;
 /// The name of a list that has no other.
 const ROWS: &str = "rows";
 
+/// Printing cannot fail, so the derived code needs no check after each field.
+#[derive(Debug)]
+enum Error {}
+
+type Result<T = ()> = std::result::Result<T, Error>;
+
+impl ser::Error for Error {
+    fn custom<T: Display>(_: T) -> Self {
+        unreachable!("no type of a datagram has errors of its own")
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl Display for Error {
+    fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {}
+    }
+}
+
 /// Returns a struct as lines of text, or as one line of JSON.
 pub(super) fn print(value: &impl Serialize, is_json: bool) -> String {
     let text = String::from(if is_json { "{" } else { "" });
     let mut printer =
         Printer { text, is_json, name: Some(""), separator: "", brackets: 0, indent: 0 };
-    // This fails only for maps and floating-point numbers, which no datagram has.
-    let _ = value.serialize(&mut printer);
+    let Ok(()) = value.serialize(&mut printer);
     printer.text + if is_json { "}\n" } else { "\n" }
 }
 
@@ -53,7 +72,8 @@ impl Printer {
     /// Writes a value without quotes.
     fn plain(&mut self, value: &dyn Display) -> Result {
         self.begin("value");
-        write!(self.text, "{value}")
+        let _ = write!(self.text, "{value}");
+        Ok(())
     }
 
     /// Writes a text that midge itself has chosen, and that JSON need not escape.
@@ -62,23 +82,23 @@ impl Printer {
         self.plain(&format_args!("{quote}{value}{quote}"))
     }
 
-    fn open(&mut self, bracket: &str, closing: &'static str) -> Group<'_> {
+    fn open(&mut self, kind: Kind) -> Group<'_> {
         self.begin(ROWS);
-        self.text += bracket;
+        self.text += if kind == Kind::Braces { "{" } else { "[" };
         self.separator = "";
         self.brackets += 1;
-        Group { printer: self, closing }
+        Group { printer: self, kind }
     }
 
     fn open_struct(&mut self) -> Group<'_> {
         if self.name == Some("") {
-            Group { printer: self, closing: "" }
+            Group { printer: self, kind: Kind::Inline }
         } else {
-            self.open("{", "}")
+            self.open(Kind::Braces)
         }
     }
 
-    fn open_variant(&mut self, variant: &'static str) -> std::result::Result<Group<'_>, Error> {
+    fn open_variant(&mut self, variant: &'static str) -> Result<Group<'_>> {
         let group = self.open_struct();
         group.printer.name = Some("what");
         group.printer.word(&variant)?;
@@ -87,21 +107,30 @@ impl Printer {
 
     fn open_list(&mut self) -> Group<'_> {
         if self.is_json || self.brackets > 0 {
-            return self.open("[", "]");
+            return self.open(Kind::Brackets);
         }
         if !matches!(self.name, Some("" | ROWS | "sections")) {
             self.begin(ROWS);
         }
         self.indent += 1;
-        Group { printer: self, closing: "\n" }
+        Group { printer: self, kind: Kind::Lines }
     }
 }
 
 /// An open struct or list.
 struct Group<'a> {
     printer: &'a mut Printer,
-    /// Its closing bracket; a line break for a list with an item in each line.
-    closing: &'static str,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Kind {
+    /// A struct whose fields stand among those around it.
+    Inline,
+    Braces,
+    Brackets,
+    /// A list with an item in each line.
+    Lines,
 }
 
 impl Group<'_> {
@@ -112,7 +141,7 @@ impl Group<'_> {
 
     fn item(&mut self, value: &(impl Serialize + ?Sized)) -> Result {
         self.printer.name = None;
-        if self.closing == "\n" {
+        if self.kind == Kind::Lines {
             (self.printer.name, self.printer.separator) = (Some(""), "\n");
         }
         value.serialize(&mut *self.printer)
@@ -120,11 +149,11 @@ impl Group<'_> {
 
     fn close(self) -> Result {
         let printer = self.printer;
-        match self.closing {
-            "" => {}
-            "\n" => (printer.indent, printer.separator) = (printer.indent - 1, "\n"),
-            bracket => {
-                printer.text += bracket;
+        match self.kind {
+            Kind::Inline => {}
+            Kind::Lines => (printer.indent, printer.separator) = (printer.indent - 1, "\n"),
+            Kind::Braces | Kind::Brackets => {
+                printer.text += if self.kind == Kind::Braces { "}" } else { "]" };
                 printer.separator = if printer.is_json { "," } else { ", " };
                 printer.brackets -= 1;
             }
@@ -140,8 +169,6 @@ macro_rules! numbers {
         }
     )*};
 }
-
-type Opened<'a> = std::result::Result<Group<'a>, Error>;
 
 impl<'a> Serializer for &'a mut Printer {
     type Ok = ();
@@ -170,11 +197,14 @@ impl<'a> Serializer for &'a mut Printer {
         self.plain(&"\"")?;
         for c in text.chars() {
             match c {
-                '"' | '\\' | ..' ' => write!(self.text, "\\u{:04x}", u32::from(c))?,
+                '"' | '\\' | ..' ' => {
+                    write!(self.text, "\\u{:04x}", u32::from(c)).unwrap_or_default()
+                }
                 _ => self.text.push(c),
             }
         }
-        self.text.write_str("\"")
+        self.text += "\"";
+        Ok(())
     }
 
     fn collect_str<T: Display + ?Sized>(self, value: &T) -> Result {
@@ -225,15 +255,15 @@ impl<'a> Serializer for &'a mut Printer {
         group.close()
     }
 
-    fn serialize_seq(self, _: Option<usize>) -> Opened<'a> {
+    fn serialize_seq(self, _: Option<usize>) -> Result<Group<'a>> {
         Ok(self.open_list())
     }
 
-    fn serialize_tuple(self, _: usize) -> Opened<'a> {
-        Ok(self.open("[", "]"))
+    fn serialize_tuple(self, _: usize) -> Result<Group<'a>> {
+        Ok(self.open(Kind::Brackets))
     }
 
-    fn serialize_tuple_struct(self, _: &str, len: usize) -> Opened<'a> {
+    fn serialize_tuple_struct(self, _: &str, len: usize) -> Result<Group<'a>> {
         self.serialize_tuple(len)
     }
 
@@ -243,11 +273,11 @@ impl<'a> Serializer for &'a mut Printer {
         _: u32,
         variant: &'static str,
         _: usize,
-    ) -> Opened<'a> {
+    ) -> Result<Group<'a>> {
         self.open_variant(variant)
     }
 
-    fn serialize_struct(self, _: &str, _: usize) -> Opened<'a> {
+    fn serialize_struct(self, _: &str, _: usize) -> Result<Group<'a>> {
         Ok(self.open_struct())
     }
 
@@ -257,20 +287,20 @@ impl<'a> Serializer for &'a mut Printer {
         _: u32,
         variant: &'static str,
         _: usize,
-    ) -> Opened<'a> {
+    ) -> Result<Group<'a>> {
         self.open_variant(variant)
     }
 
     fn serialize_f32(self, _: f32) -> Result {
-        Err(Error)
+        unreachable!("no datagram has such a value")
     }
 
     fn serialize_f64(self, _: f64) -> Result {
-        Err(Error)
+        unreachable!("no datagram has such a value")
     }
 
-    fn serialize_map(self, _: Option<usize>) -> std::result::Result<Self::SerializeMap, Error> {
-        Err(Error)
+    fn serialize_map(self, _: Option<usize>) -> Result<Self::SerializeMap> {
+        unreachable!("no datagram has such a value")
     }
 }
 
