@@ -151,7 +151,7 @@ impl World {
             wait = Duration::ZERO;
             let mut busy = false;
             for event in self.events.iter() {
-                self.server.handle_event(&event);
+                self.server.handle_event(event);
                 busy = true;
             }
             if !self.server.run(self.now, &self.poll, &mut Echo(&mut self.holds_calls)) && !busy {

@@ -12,7 +12,7 @@ use crate::sys::json;
 use crate::sys::lines::trim;
 use crate::sys::os::Reason;
 use crate::sys::socket::Socket;
-use crate::sys::text::{parse_number, same_word};
+use crate::sys::text::parse_number;
 
 /// Room for the head of a request. The agent accepts no longer one.
 const HEAD_BYTES: usize = 2_048;
@@ -196,8 +196,7 @@ impl Call {
         let mut headers = [httparse::EMPTY_HEADER; HEADERS];
         let mut head = httparse::Response::new(&mut headers);
         head.parse(&self.bytes).ok()?;
-        let header =
-            head.headers.iter().find(|it| same_word(it.name.as_bytes(), name.as_bytes()))?;
+        let header = head.headers.iter().find(|it| it.name.eq_ignore_ascii_case(name))?;
         str::from_utf8(header.value).ok()
     }
 

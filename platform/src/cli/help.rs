@@ -2,7 +2,6 @@
 
 use super::table::{Command, Group, Opt, Page};
 use super::{Failure, write};
-use crate::sys::text::parts;
 
 const COLUMNS: usize = 80;
 
@@ -38,7 +37,7 @@ pub(super) fn print_overview(commands: &[Command]) -> Result<(), Failure> {
 pub(super) fn print(command: &Command, topic: Option<Page>) -> Result<(), Failure> {
     let mut screen = Screen(Vec::new());
     let page = topic.unwrap_or(command.page);
-    for (at, usage) in parts(command.page.usage(), b'\n').enumerate() {
+    for (at, usage) in command.page.usage().split('\n').enumerate() {
         screen.push(if at == 0 { "usage: midge " } else { "       midge " });
         screen.push(usage);
         if at == 0 {
@@ -90,8 +89,8 @@ impl Screen {
 
     /// Appends a text that begins at `column`, and breaks its lines at the edge of the screen.
     fn fill(&mut self, text: &str, column: usize) {
-        for line in parts(text, b'\n') {
-            for (at, word) in parts(line, b' ').enumerate() {
+        for line in text.split('\n') {
+            for (at, word) in line.split(' ').enumerate() {
                 if at > 0 {
                     self.push(if self.column() + word.len() < COLUMNS { " " } else { "\n" });
                 }

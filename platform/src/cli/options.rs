@@ -11,7 +11,7 @@ use super::Failure;
 use super::table::{Command, HELP, Opt, find};
 use crate::sys::lines::trim;
 use crate::sys::os::Strings;
-use crate::sys::text::{Excerpt, cut, parse_decimal, parts, same_word};
+use crate::sys::text::{Excerpt, parse_decimal};
 
 /// The value of a switch that is on.
 pub(crate) const ON: &str = "yes";
@@ -29,7 +29,7 @@ pub(crate) struct Value {
 
 /// The index of the text among `words`, which spaces separate. Case does not matter.
 pub(super) fn among(text: &str, words: &str) -> Option<usize> {
-    parts(words, b' ').position(|word| same_word(word.as_bytes(), text.as_bytes()))
+    words.split(' ').position(|word| word.eq_ignore_ascii_case(text))
 }
 
 /// Whether the value of a switch says yes.
@@ -103,7 +103,7 @@ impl Options {
         };
         let find_long = |argument: &str| {
             let long = argument.strip_prefix("--")?;
-            let name = cut(long, b'=').map_or(long, |(name, _)| name);
+            let name = long.split_once('=').map_or(long, |(name, _)| name);
             find(&|option| option.name() == name)
         };
         let mut only_operands = false;
@@ -119,7 +119,7 @@ impl Options {
                 [b'-', b'-', ..] => {
                     let option = find_long(argument).ok_or_else(unknown)?;
                     let name = option.name();
-                    let text = match (option.takes_value(), cut(argument, b'=')) {
+                    let text = match (option.takes_value(), argument.split_once('=')) {
                         (false, None) => ON,
                         (false, Some(_)) => {
                             return Err(Failure::usage(format_args!("--{name} takes no value")));
@@ -288,8 +288,7 @@ pub(super) fn unknown_variables(
         // midge sets some variables for the programs that it runs. For a service `midge` or `midge-web`, Kubernetes
         // sets `MIDGE_WEB_SERVICE_HOST`, `MIDGE_WEB_PORT_80_TCP_ADDR`, `MIDGE_WEB_PORT=tcp://10.0.0.1:80` and others.
         // `MIDGE_HTTP_PORT=80` is a mistake.
-        let is_mistaken_port =
-            name.ends_with("_PORT") && value.is_some_and(|it| cut(it, b':').is_none());
+        let is_mistaken_port = name.ends_with("_PORT") && value.is_some_and(|it| !it.contains(':'));
         let is_foreign = |word| match word {
             "EVENT" | "MESSAGE" => name.starts_with(word),
             "KEY" | "TOKEN" => name == word,
@@ -299,7 +298,7 @@ pub(super) fn unknown_variables(
         let has_it = |command: &Command| {
             find(command.options, &|option| is_variable(name, option.name())).is_some()
         };
-        (!parts(name, b'_').any(is_foreign) && !commands.iter().any(has_it)).then_some(name)
+        (!name.split('_').any(is_foreign) && !commands.iter().any(has_it)).then_some(name)
     })
 }
 

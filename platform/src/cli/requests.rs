@@ -16,7 +16,7 @@ use crate::discovery::address::{DEFAULT_PORT, parse_target};
 use crate::sys::json;
 use crate::sys::lines::{items, trim};
 use crate::sys::os::{self, Reason};
-use crate::sys::text::{Excerpt, cut, parse_id, parts};
+use crate::sys::text::{Excerpt, parse_id};
 
 /// A voter may need 25 s and the longest promise to leave, and hooks take their time.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(200);
@@ -55,7 +55,7 @@ impl Query {
         let mut is_first = true;
         // The variable `MIDGE_TAG` sets the tags of an agent. It does not choose members.
         for value in options.all(name).filter(|value| name != "tag" || !value.from_environment) {
-            for text in parts(value.text, b',').map(trim) {
+            for text in value.text.split(',').map(trim) {
                 if text.is_empty() {
                     return Err(Failure::usage(format_args!(
                         "{} is empty; give a value, also after each comma, or leave out the option",
@@ -157,7 +157,7 @@ pub(super) fn config(options: &Options) -> Result<(), Failure> {
     // In one request, so that nothing changes if one value is wrong.
     let mut query = Query::default();
     for change in changes {
-        if cut(change, b'=').is_none() {
+        if !change.contains('=') {
             return Err(Failure::usage(format_args!("`{}` is not KEY=VALUE", Excerpt(change))));
         }
         query.push(if query.0.is_empty() { "?" } else { "&" }, trim(change));
@@ -217,7 +217,7 @@ pub(super) fn tag(options: &Options) -> Result<(), Failure> {
 }
 
 fn check_tag(tag: &str) -> Result<(), Failure> {
-    let why: &dyn fmt::Display = if cut(tag, b',').is_some() {
+    let why: &dyn fmt::Display = if tag.contains(',') {
         &"it has a comma; put spaces between several tags"
     } else if tag.is_empty() || validate_tags(tag).is_err() {
         &ConfigError::Tags

@@ -5,7 +5,6 @@ use super::agent::{OptionError, Wrong};
 use super::options::{Options, Value};
 use crate::discovery::seeds::Seeds;
 use crate::runtime::Settings;
-use crate::sys::text::{cut, parts};
 
 /// Several texts in one string, with a tab between them. In a position-independent program, each further string in a
 /// table would cost 40 bytes.
@@ -14,13 +13,13 @@ pub(crate) struct Texts(pub(super) &'static str);
 
 impl Texts {
     fn get(self, index: usize) -> &'static str {
-        parts(self.0, b'\t').nth(index).unwrap_or_default()
+        self.0.split('\t').nth(index).unwrap_or_default()
     }
 
     /// The first word.
     fn name(self) -> &'static str {
         let first = self.get(0);
-        cut(first, b' ').map_or(first, |(name, _)| name)
+        first.split_once(' ').map_or(first, |(name, _)| name)
     }
 }
 
@@ -91,7 +90,7 @@ impl Opt {
 
     /// The word that stands for the value in the help, such as `NAME`. Empty for a switch.
     pub(super) fn value(&self) -> &'static str {
-        cut(self.head(), b' ').map_or("", |(_, value)| value)
+        self.head().split_once(' ').map_or("", |(_, value)| value)
     }
 
     pub(super) fn takes_value(&self) -> bool {

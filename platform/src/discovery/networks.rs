@@ -4,7 +4,7 @@ use heapless::Vec;
 use midge::Address;
 
 use crate::discovery::address::parse_ip;
-use crate::sys::text::{cut, parse_number};
+use crate::sys::text::parse_number;
 
 /// The greatest number of networks in the list.
 const NETWORKS: usize = 16;
@@ -30,7 +30,8 @@ impl Network {
 
     /// Reads `10.0.0.0/8` or `fd00::/8`. An address without a prefix length is a network of one host.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        let (host, bits) = cut(text, b'/').map_or((text, None), |(host, bits)| (host, Some(bits)));
+        let (host, bits) =
+            text.split_once('/').map_or((text, None), |(host, bits)| (host, Some(bits)));
         let address = parse_ip(host)?;
         let longest = if address.is_v4() { 32 } else { 128 };
         let bits = match bits {

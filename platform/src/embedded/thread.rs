@@ -7,7 +7,6 @@ use std::thread::Builder as Thread;
 
 use memmap2::MmapMut;
 use nix::errno::Errno;
-use nix::libc;
 use nix::sys::signal::{SigSet, Signal};
 
 use super::builder::Given;
@@ -136,8 +135,8 @@ impl Drop for Pages {
     }
 }
 
-/// Starts a thread for work that may block. Returns 0, because a thread has no process id.
-pub(super) fn start_helper(work: &Work<'_>, socket: Socket) -> Result<libc::pid_t, Errno> {
+/// Starts a thread for work that may block.
+pub(super) fn start_helper(work: &Work<'_>, socket: Socket) -> Result<(), Errno> {
     let Work { run, kind, directory, input } = *work;
     let directory = directory.map(|directory| directory.try_clone_to_owned());
     let directory = directory.transpose().map_err(errno)?;
@@ -147,5 +146,5 @@ pub(super) fn start_helper(work: &Work<'_>, socket: Socket) -> Result<libc::pid_
         let directory = directory.as_ref().map(AsFd::as_fd);
         Work { run, kind, directory, input: &input }.run(&socket);
     });
-    spawned.map(|_| 0).map_err(errno)
+    spawned.map(drop).map_err(errno)
 }

@@ -61,7 +61,7 @@ impl Transport {
 
     pub(super) fn handle_event(&mut self, event: &Event) {
         self.end_is_reported |= event.is_read_closed();
-        self.is_closed |= event.is_closed() || event.is_error();
+        self.is_closed |= event.is_read_closed() && event.is_write_closed() || event.is_error();
         self.can_read |= event.is_readable() || self.end_is_reported || self.is_closed;
         self.can_write |= event.is_writable() || self.is_closed;
     }

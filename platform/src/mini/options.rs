@@ -20,7 +20,7 @@ use crate::sys::lines::{items, trim};
 use crate::sys::logger::find_level;
 use crate::sys::os::Strings;
 use crate::sys::socket::{CPath, SocketPaths};
-use crate::sys::text::{cut, parse_number, parts, same_word};
+use crate::sys::text::parse_number;
 
 const HELP: &str = "\
 midge-mini takes part in a cluster of midge agents: it votes, and it may lead.
@@ -73,8 +73,9 @@ impl Options {
         };
         while let Some(argument) = arguments.next() {
             let argument = argument.to_str().unwrap_or("?");
-            let (name, value) =
-                cut(argument, b'=').map_or((argument, None), |(name, value)| (name, Some(value)));
+            let (name, value) = argument
+                .split_once('=')
+                .map_or((argument, None), |(name, value)| (name, Some(value)));
             match name {
                 "status" => options.is_status_command = true,
                 "--bootstrap" if value.is_none() => {
@@ -111,12 +112,12 @@ impl Options {
             let system = uname().ok();
             let host = system.as_ref().and_then(|it| it.nodename().to_str()).unwrap_or_default();
             // If the host name is too long, the name stays empty. A node without a valid name does not start.
-            let _ = member.name.push_str(cut(host, b'.').map_or(host, |(name, _)| name));
+            let _ = member.name.push_str(host.split_once('.').map_or(host, |(name, _)| name));
         }
         // This tag says that `midge-mini` grants no locks. A leader that transfers its leadership prefers voters
         // without the tag.
         const NO_LOCKS: &str = "locks=no";
-        if !parts(&member.tags, b',').any(|tag| tag == NO_LOCKS) {
+        if !member.tags.split(',').any(|tag| tag == NO_LOCKS) {
             add_tag(&mut member.tags, NO_LOCKS);
         }
         if let Err(why) = options.settings.decline_vote_without_disk() {
@@ -163,7 +164,7 @@ impl Options {
             }
             "--key-file" => settings.keys.file = Some(value),
             "--seal" => {
-                let is_it = |(name, _): &(&str, _)| same_word(name.as_bytes(), value.as_bytes());
+                let is_it = |(name, _): &(&str, _)| name.eq_ignore_ascii_case(value);
                 settings.keys.sealing =
                     SEAL_CHOICES.into_iter().find(is_it).ok_or(NO_SEAL_CHOICE)?.1;
             }

@@ -218,12 +218,12 @@ impl<'s> Driver<'s> {
             self.clock.run(woken, self.node);
             for event in events.iter() {
                 match event.token() {
-                    UDP => self.udp.handle_event(&event, &self.poll),
+                    UDP => self.udp.handle_event(event, &self.poll),
                     SIGNALS => self.handle_signals(door),
                     DISK => self.flush(door),
                     // Each round reads the sources of seeds.
                     NAMES => {}
-                    _ => door.handle_event(&event),
+                    _ => door.handle_event(event),
                 }
             }
             self.receive(door, &mut incoming);

@@ -8,16 +8,16 @@
 
 use core::fmt;
 use std::ffi::CStr;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
-use nix::fcntl::{FlockArg, OFlag, open};
+use nix::fcntl::{OFlag, open};
 use nix::libc;
 use nix::sys::socket::{AddressFamily, Backlog, SockType, UnixAddr, listen};
-use nix::sys::stat::{Mode, fchmod};
+use nix::sys::stat::{Mode, fchmod, fstat, lstat};
 use nix::unistd::{Gid, chown, unlink};
 
-use crate::sys::files::{FileId, read_metadata};
+use crate::sys::files;
 use crate::sys::os::Reason;
 use crate::sys::poll::errno;
 use crate::sys::socket::{CPath, PATH_BYTES, Socket};
@@ -115,7 +115,7 @@ impl UnixSocket {
         if file_id(path) != Err(Errno::ENOENT) {
             return Ok(None);
         }
-        let is_locked = read_metadata(self.lock.as_raw_fd(), c"").is_ok_and(|it| !it.is_removed);
+        let is_locked = fstat(&self.lock).is_ok_and(|it| it.st_nlink > 0);
         let lock = if is_locked {
             // The copy shares the lock of the original (flock(2)).
             self.lock.try_clone().map_err(errno).map_err(BindError::Lock)?
@@ -142,9 +142,7 @@ fn lock(path: &CStr) -> Result<OwnedFd, BindError> {
         Errno::ENOENT => BindError::Directory(error),
         _ => BindError::Lock(error),
     })?;
-    #[expect(deprecated, reason = "`Flock` would add 4 KB, for a panic with all error texts")]
-    let locked = nix::fcntl::flock(file.as_raw_fd(), FlockArg::LockExclusiveNonblock);
-    match locked {
+    match files::lock(&file) {
         Ok(()) => Ok(file),
         Err(Errno::EAGAIN) => Err(BindError::InUse),
         Err(error) => Err(BindError::Lock(error)),
@@ -193,16 +191,20 @@ fn begin_to_listen(
     listening.map_err(BindError::Socket)
 }
 
+type FileId = (libc::dev_t, libc::ino_t);
+
 fn file_id(path: &CStr) -> Result<FileId, Errno> {
-    read_metadata(libc::AT_FDCWD, path).map(|file| file.id)
+    lstat(path).map(|file| (file.st_dev, file.st_ino))
 }
 
 /// Finds the socket that an agent has left at the path when it ended; `None` if the path is free.
 #[inline(never)]
 fn find_stale(path: &CStr) -> Result<Option<FileId>, BindError> {
-    let file = match read_metadata(libc::AT_FDCWD, path) {
-        Ok(file) if file.kind == libc::S_IFSOCK => file.id,
-        Ok(file) if file.kind == libc::S_IFDIR => return Err(BindError::IsADirectory),
+    let file = match lstat(path) {
+        Ok(it) if it.st_mode & libc::S_IFMT == libc::S_IFSOCK => (it.st_dev, it.st_ino),
+        Ok(it) if it.st_mode & libc::S_IFMT == libc::S_IFDIR => {
+            return Err(BindError::IsADirectory);
+        }
         Ok(_) => return Err(BindError::NotASocket),
         Err(Errno::ENOENT) => return Ok(None),
         Err(error) => return Err(BindError::Unclear(error)),

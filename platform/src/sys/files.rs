@@ -1,12 +1,11 @@
 //! Opens, locks, reads and replaces small files.
 
 use std::ffi::CStr;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::fcntl::{FlockArg, OFlag, open, openat, renameat};
-use nix::libc;
-use nix::sys::stat::{Mode, fstat, lstat};
+use nix::sys::stat::Mode;
 use nix::unistd::{Whence, fsync, lseek, read};
 
 use crate::sys::os::write_all;
@@ -103,36 +102,6 @@ pub(crate) fn sync_directory(directory: BorrowedFd<'_>) -> Result<(), Errno> {
 pub(crate) fn lock(file: &OwnedFd) -> Result<(), Errno> {
     #[expect(deprecated, reason = "`Flock` can panic; the error texts add 4 KB to the program")]
     nix::fcntl::flock(file.as_raw_fd(), FlockArg::LockExclusiveNonblock)
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileId {
-    pub(crate) device: u64,
-    pub(crate) inode: u64,
-}
-
-/// The metadata of a file.
-pub(crate) struct Metadata {
-    /// Such as `S_IFREG`.
-    pub(crate) kind: u32,
-    pub(crate) id: FileId,
-    /// No directory has the file any more. Only a descriptor or a mount keeps it.
-    pub(crate) is_removed: bool,
-}
-
-/// Reads the metadata of the file at `path`, or of the open file `fd` if `path` is empty. Follows no symbolic link.
-///
-/// # Errors
-/// Those of statx(2).
-pub(crate) fn read_metadata(fd: RawFd, path: &CStr) -> Result<Metadata, Errno> {
-    // SAFETY: the callers have an open file, or give `AT_FDCWD`.
-    let fd = unsafe { BorrowedFd::borrow_raw(fd) };
-    let file = if path.is_empty() { fstat(fd) } else { lstat(path) }?;
-    Ok(Metadata {
-        kind: file.st_mode & libc::S_IFMT,
-        id: FileId { device: file.st_dev, inode: file.st_ino },
-        is_removed: file.st_nlink == 0,
-    })
 }
 
 /// The FNV-1a hash. It detects accidental changes, but no attack.

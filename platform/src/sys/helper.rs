@@ -46,18 +46,18 @@ pub(crate) fn error_byte(error: Errno) -> u8 {
     known.unwrap_or(Errno::EIO as u8)
 }
 
-/// Starts a helper, which closes the socket when it ends. Returns the process id of the helper, or 0 for a thread.
-pub(crate) type Start = fn(&Work<'_>, Socket) -> Result<libc::pid_t, Errno>;
+/// Starts a helper, which closes the socket when it ends.
+pub(crate) type Start = fn(&Work<'_>, Socket) -> Result<(), Errno>;
 
 /// Starts a copy of this process as a helper. The copy closes all descriptors that it does not need. Otherwise, a copy
 /// that hangs would keep the port and the locked files of the agent after the agent has ended.
 ///
 /// # Errors
 /// No memory is left, or the system allows no further process.
-pub(crate) fn fork(work: &Work<'_>, socket: Socket) -> Result<libc::pid_t, Errno> {
+pub(crate) fn fork(work: &Work<'_>, socket: Socket) -> Result<(), Errno> {
     // SAFETY: the agent has one thread, and the copy ends below.
-    if let Some(child) = unsafe { os::fork() }? {
-        return Ok(child.as_raw());
+    if unsafe { os::fork() }?.is_some() {
+        return Ok(());
     }
     let kept = [socket.raw(), work.directory.map_or(-1, |fd| fd.as_raw_fd())];
     // SAFETY: nothing in this copy uses the closed descriptors, or drops the values that own them.
@@ -70,7 +70,7 @@ pub(crate) fn fork(work: &Work<'_>, socket: Socket) -> Result<libc::pid_t, Errno
 /// Does the work in the calling thread, which waits for it. The result has to fit into the buffer of the socket.
 pub(crate) const IN_PLACE: Start = |work, socket| {
     work.run(&socket);
-    Ok(0)
+    Ok(())
 };
 
 /// A helper whose result has not been read completely.

@@ -1,6 +1,8 @@
 //! Splits the texts of files and options into lines, words and items. The same encodings, line ends and blanks are
 //! valid in all files.
 
+use zeroize::Zeroize;
+
 /// The longest text that midge reads has 64 KiB. Two bytes of UTF-16 become three at most in UTF-8.
 const DECODED_BYTES: usize = 96 * 1_024;
 
@@ -26,7 +28,7 @@ fn each_line_of_utf_16(text: &[u8], order: fn([u8; 2]) -> u16, take: &mut dyn Fn
     }
     each_line_of_utf_8(&decoded, take);
     // The text may contain keys.
-    wipe(&mut decoded);
+    decoded.as_mut_slice().zeroize();
 }
 
 fn each_line_of_utf_8(mut text: &[u8], take: &mut dyn FnMut(u32, &str)) {
@@ -43,13 +45,6 @@ fn each_line_of_utf_8(mut text: &[u8], take: &mut dyn FnMut(u32, &str)) {
         }
         text = rest.strip_prefix(b"\r\n").or(rest.get(1..)).unwrap_or_default();
     }
-}
-
-/// Overwrites secret bytes.
-pub(crate) fn wipe(bytes: &mut [u8]) {
-    bytes.fill(0);
-    // Nothing reads the zeros. Without this line, the compiler may remove `fill`.
-    core::hint::black_box(bytes);
 }
 
 /// Whether a character separates words. Invisible characters do, too, because texts copied from web pages have them.

@@ -8,11 +8,11 @@ use std::os::fd::{AsFd, AsRawFd};
 use std::time;
 
 use midge::Duration;
-use mio::event::Event as MioEvent;
 use mio::unix::SourceFd;
 use nix::errno::Errno;
 
 pub use mio::Token;
+pub use mio::event::Event;
 
 /// The most events that one wait returns. The next wait returns the others.
 const EVENTS: usize = 32;
@@ -105,49 +105,13 @@ impl Events {
     }
 
     /// Iterates over the events.
-    pub fn iter(&self) -> impl Iterator<Item = Event<'_>> {
-        self.0.iter().map(Event)
+    pub fn iter(&self) -> impl Iterator<Item = &Event> {
+        self.0.iter()
     }
 }
 
 impl Default for Events {
     fn default() -> Self {
         Self::new()
-    }
-}
-
-/// An event of one source.
-#[derive(Clone, Copy, Debug)]
-pub struct Event<'a>(&'a MioEvent);
-
-impl Event<'_> {
-    /// The token of the source.
-    pub fn token(&self) -> Token {
-        self.0.token()
-    }
-
-    /// The source can be read.
-    pub fn is_readable(&self) -> bool {
-        self.0.is_readable()
-    }
-
-    /// The source can be written.
-    pub fn is_writable(&self) -> bool {
-        self.0.is_writable()
-    }
-
-    /// The other side sends nothing more.
-    pub fn is_read_closed(&self) -> bool {
-        self.0.is_read_closed()
-    }
-
-    /// Neither side can send any more.
-    pub fn is_closed(&self) -> bool {
-        self.0.is_read_closed() && self.0.is_write_closed()
-    }
-
-    /// The source has an error.
-    pub fn is_error(&self) -> bool {
-        self.0.is_error()
     }
 }

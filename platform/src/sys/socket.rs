@@ -9,7 +9,7 @@ use nix::libc;
 use nix::sys::socket::{
     self, AddressFamily, MsgFlags, Shutdown, SockFlag, SockType, SockaddrLike, UnixAddr,
 };
-use nix::sys::stat::lstat;
+use nix::sys::stat::stat;
 
 /// A non-blocking socket. Only a helper process or helper thread makes its socket blocking.
 #[derive(Debug)]
@@ -209,17 +209,12 @@ impl SocketPath {
     }
 
     /// Whether this process sees the socket or its directory through a mount, although it has been removed. A new one
-    /// at the original path stays out of its sight. The path may be a symbolic link to the socket.
+    /// at the original path stays out of its sight.
     pub(crate) fn is_stale_mount(self) -> bool {
-        let is_removed = |path: &CPath| lstat(path.as_c_str()).is_ok_and(|it| it.st_nlink == 0);
-        core::iter::successors(self.c_path(), follow_link)
-            .take(MAX_LINKS)
-            .any(|path| is_removed(&path) || is_removed(&directory_of(&path)))
+        let is_removed = |path: &CPath| stat(path.as_c_str()).is_ok_and(|it| it.st_nlink == 0);
+        self.c_path().is_some_and(|path| is_removed(&path) || is_removed(&directory_of(&path)))
     }
 }
-
-/// Linux follows this many symbolic links in a path (path_resolution(7)).
-const MAX_LINKS: usize = 40;
 
 /// The path up to and including its last slash; empty if it has none.
 fn directory_of(path: &CPath) -> CPath {
@@ -229,18 +224,6 @@ fn directory_of(path: &CPath) -> CPath {
     // A part of the path fits, too.
     let _ = directory.extend_from_bytes(&bytes[..len]);
     directory
-}
-
-/// Where a symbolic link points; `None` if the path is no link, or the result is too long for a socket.
-fn follow_link(link: &CPath) -> Option<CPath> {
-    // With one more byte, a target that was cut off does not fit into the result.
-    let mut space = [0_u8; PATH_BYTES + 1];
-    // SAFETY: the kernel reads the string `link`, and writes at most `space.len()` bytes.
-    let len = unsafe { libc::readlink(link.as_ptr(), space.as_mut_ptr().cast(), space.len()) };
-    let target = space.get(..usize::try_from(len).ok()?)?;
-    let mut path = if target.starts_with(b"/") { CPath::new() } else { directory_of(link) };
-    path.extend_from_bytes(target).ok()?;
-    Some(path)
 }
 
 impl fmt::Display for SocketPath {

@@ -1,48 +1,8 @@
-//! Splits, compares and parses text, and makes it printable.
-//!
-//! `cut` and `parts` replace `split_once` and `split` of the standard library, which would add many times as much
-//! machine code to the program.
+//! Parses numbers, and makes text printable.
 
 use core::fmt::{self, Write as _};
 
 use midge::Duration;
-
-/// The text before and after the first `separator`, which is an ASCII character.
-#[inline(never)]
-pub(crate) fn cut(text: &str, separator: u8) -> Option<(&str, &str)> {
-    let at = text.bytes().position(|byte| byte == separator)?;
-    Some((&text[..at], &text[at + 1..]))
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct Parts<'a> {
-    rest: Option<&'a str>,
-    separator: u8,
-}
-
-/// Splits `text` at each `separator`, which is an ASCII character.
-pub(crate) fn parts(text: &str, separator: u8) -> Parts<'_> {
-    Parts { rest: Some(text), separator }
-}
-
-impl<'a> Iterator for Parts<'a> {
-    type Item = &'a str;
-
-    #[inline(never)]
-    fn next(&mut self) -> Option<&'a str> {
-        let text = self.rest?;
-        let Some((part, rest)) = cut(text, self.separator) else { return self.rest.take() };
-        self.rest = Some(rest);
-        Some(part)
-    }
-}
-
-/// Whether two words are equal, apart from the case of ASCII letters. `<[u8]>::eq_ignore_ascii_case` of the standard
-/// library does the same, but needs seven times as much machine code.
-#[inline(never)]
-pub(crate) fn same_word(one: &[u8], other: &[u8]) -> bool {
-    one.len() == other.len() && one.iter().zip(other).all(|(a, b)| a.eq_ignore_ascii_case(b))
-}
 
 /// Parses a text of decimal digits only. A number that is too large becomes `u64::MAX`.
 pub(crate) fn parse_number(text: &[u8]) -> Option<u64> {
@@ -59,7 +19,7 @@ pub(crate) fn parse_number(text: &[u8]) -> Option<u64> {
 /// if the time is longer than 366 days.
 pub(crate) fn parse_decimal(text: &str, unit_us: u64) -> Option<Duration> {
     const YEAR_US: u64 = 366 * 86_400 * 1_000_000;
-    let (whole, fraction) = cut(text, b'.').unwrap_or((text, "0"));
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
     let whole = if text.starts_with('.') { 0 } else { parse_number(whole.as_bytes())? };
     let mut us = whole.saturating_mul(unit_us);
     let mut place_us = unit_us;
@@ -72,29 +32,14 @@ pub(crate) fn parse_decimal(text: &str, unit_us: u64) -> Option<Duration> {
     (us <= YEAR_US).then_some(Duration::from_micros(us))
 }
 
-/// Parses one to eight hexadecimal digits.
-pub(crate) fn parse_hex(text: &str) -> Option<u64> {
-    parse_digits(text, 16)
-}
-
-/// Parses one to eight digits of this radix.
+/// Parses digits of this radix, without a sign.
 pub(crate) fn parse_digits(text: &str, radix: u32) -> Option<u64> {
-    if text.is_empty() || text.len() > 8 {
-        return None;
-    }
-    text.bytes().try_fold(0, |sum, byte| {
-        let digit = char::from(byte).to_digit(radix)?;
-        Some(sum * u64::from(radix) + u64::from(digit))
-    })
+    u64::from_str_radix(text, radix).ok().filter(|_| !text.starts_with('+'))
 }
 
 /// Parses an id: sixteen hexadecimal digits.
 pub(crate) fn parse_id(text: &str) -> Option<u64> {
-    let (high, low) = text.split_at_checked(8)?;
-    if low.len() != 8 {
-        return None;
-    }
-    Some(parse_hex(high)? << 32 | parse_hex(low)?)
+    parse_digits(text, 16).filter(|_| text.len() == 16)
 }
 
 /// Calls `take` with each character of the text, or with `?` if the character could control a terminal.
@@ -151,24 +96,13 @@ impl fmt::Display for Excerpt<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        Excerpt, Quoted, cut, parse_decimal, parse_digits, parse_number, parts, printable,
-    };
+    use super::*;
 
     #[test]
     fn excerpt_is_the_beginning_of_a_long_text() {
         assert_eq!(Excerpt(&"x".repeat(200)).to_string(), "x".repeat(200));
         assert_eq!(Excerpt(&"x".repeat(201)).to_string(), "x".repeat(200) + "...");
         assert_eq!(Excerpt(&("x".to_owned() + &"ü".repeat(100))).to_string().len(), 199 + 3);
-    }
-
-    #[test]
-    fn texts_are_cut_at_separators() {
-        assert_eq!(cut("ä=b=c", b'='), Some(("ä", "b=c")));
-        assert_eq!(cut("=", b'='), Some(("", "")));
-        assert_eq!(cut("ä", b'='), None);
-        assert!(parts("a,,ü,", b',').eq(["a", "", "ü", ""]));
-        assert!(parts("", b',').eq([""]));
     }
 
     #[test]
@@ -181,14 +115,13 @@ mod tests {
     }
 
     #[test]
-    fn only_one_to_eight_digits_of_the_radix_are_parsed() {
+    fn only_digits_of_the_radix_are_parsed() {
         for (text, radix, number) in [
             ("0", 8, Some(0)),
             ("0660", 8, Some(0o660)),
             ("668", 8, None),
             ("Ff", 16, Some(255)),
             ("ffffffff", 16, Some(0xFFFF_FFFF)),
-            ("100000000", 16, None),
             ("", 8, None),
             ("+66", 8, None),
         ] {

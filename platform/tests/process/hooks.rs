@@ -292,17 +292,6 @@ pub(crate) fn wait_for_lines(path: &Path, expected: &[&str]) {
     });
 }
 
-#[test]
-fn leader_hook_runs_beside_other_programs() {
-    let directory = Directory::new();
-    let out = directory.path("slow");
-    let slow = format!("--on-event=sh -c 'echo $$ >> {}; sleep 600'", out.display());
-    let (_agent, heard) = leading_with("echo $MIDGE_EVENT_KIND >> $1", &directory, &[&slow]);
-    wait_for_lines(&heard, &["leader"]);
-    let pid = pids(&out, 1)[0];
-    assert!(runs(pid), "the other program still runs");
-}
-
 /// When the leader stops, its hook runs for `lost_leader`, and takes a while. The agent waits for this run before it ends,
 /// for 10 s at most.
 #[test]

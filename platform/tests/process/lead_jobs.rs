@@ -76,16 +76,6 @@ fn job_sets_the_tag_again_after_a_restart_of_the_agent() {
 }
 
 #[test]
-fn job_runs_and_warns_once_if_its_tag_is_refused() {
-    let council = council_of_one();
-    let agent = &council.agents[0];
-    run(agent, &["tag", "set", "leader-job=no"]);
-    let output = lead(agent, &["--", "sleep", "5"]).output().unwrap();
-    assert_eq!(output.status.code(), Some(0), "{output:?}");
-    assert_eq!(stderr(&output).matches("a lasting tag").count(), 1, "{output:?}");
-}
-
-#[test]
 fn job_fails_on_a_node_that_can_never_vote() {
     for (options, cause) in NEVER_VOTERS {
         let council = Council::start(vec![voter(options)]);

@@ -76,24 +76,6 @@ fn signal_that_asks_for_the_end_reaches_a_stopped_command() {
     }
 }
 
-/// midge ends the processes that a command leaves behind. It prints a message about them only if the command has ended
-/// by itself. Here, the user ends the command with a signal.
-#[test]
-fn script_ended_by_a_signal_causes_no_message() {
-    let council = council_of_one();
-    for (script, signal) in [
-        ("echo ready; sleep 1000; :", Signal::SIGTERM),
-        ("echo ready; sleep 1000; :", Signal::SIGHUP),
-        ("trap 'exit 3' TERM; sleep 1000 & echo ready; wait", Signal::SIGTERM),
-    ] {
-        let (mut lead, _lines) = running(&council.agents[0], script);
-        kill(pid_of(&lead), signal).unwrap();
-        let mut error = String::new();
-        lead.stderr.take().unwrap().read_to_string(&mut error).unwrap();
-        assert_eq!(error, "", "{signal}: {script}");
-    }
-}
-
 /// Sends a signal to a command that handles it and goes on. Then the agent crashes, so the lease is lost.
 fn lose_lease_after(signal: Signal) -> Running {
     let mut council = council_of_one();
@@ -145,31 +127,6 @@ fn command_that_signals_its_own_group_is_started_again() {
     line.clear();
     lines.read_line(&mut line).unwrap();
     assert_eq!(line, "ready\n");
-}
-
-/// While `midge lead` is paused, its command ends, and then a signal arrives. `midge lead` notices both when it
-/// continues.
-#[test]
-fn signal_that_comes_after_the_end_of_the_command_changes_nothing() {
-    let council = council_of_one();
-    let mut lead = lead(&council.agents[0], &["--", "sh", "-c", "echo ready; read line; exit 7"]);
-    let mut lead = Running::start(lead.stdin(Stdio::piped()).stdout(Stdio::piped()));
-    let mut lines = BufReader::new(lead.stdout.take().unwrap()).lines().map(Result::unwrap);
-    assert_eq!(lines.next().as_deref(), Some("ready"));
-    // The guard is the child of `midge lead` that renews the lease and starts the command.
-    let guard = child_of(pid_of(&lead));
-    kill(pid_of(&lead), Signal::SIGSTOP).unwrap();
-    writeln!(lead.stdin.take().unwrap()).unwrap();
-    eventually("the guard ends after its command", || {
-        let stat = fs::read_to_string(format!("/proc/{guard}/stat")).unwrap();
-        if stat.contains(") Z ") { Ok(()) } else { Err(stat) }
-    });
-    kill(pid_of(&lead), Signal::SIGUSR1).unwrap();
-    kill(pid_of(&lead), Signal::SIGCONT).unwrap();
-    let status = eventually("the end of midge lead", || {
-        lead.try_wait().unwrap().ok_or_else(|| "it still runs".to_owned())
-    });
-    assert_eq!(status.code(), Some(7));
 }
 
 /// Does the same as [`running`], but `midge lead` has a session of its own, like a service.

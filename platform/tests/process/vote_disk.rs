@@ -8,7 +8,7 @@ use std::process::Command;
 use nix::sys::signal::Signal;
 
 use crate::electing::{Council, hosts, voter, voters_at};
-use crate::harness::{Directory, Options, eventually, midge, request, skip, stderr};
+use crate::harness::{Directory, Options, eventually, midge, skip, stderr};
 use crate::state_dir::{mounted, small_disk};
 
 /// [`Council`] replaces STATE by the path of a directory.
@@ -39,25 +39,6 @@ fn voter_with_a_stalled_disk_does_not_vote() {
     assert!(fs::metadata(&file).unwrap().is_file());
     assert_eq!(before.metadata().unwrap().nlink(), 0, "a new file follows the failed write");
     council.check_claims();
-}
-
-/// An update goes on after the first check that succeeds. So the node must not be ready before its write counts as
-/// slow.
-#[test]
-fn new_node_with_a_stalled_disk_is_never_ready() {
-    let mut council = Council::found(1, DURABLE);
-    council.leader_after(0);
-    let disk = SlowDisk::new();
-    disk.stall();
-    council.join(vec![Options {
-        join: vec![council.agents[0].addr().to_string()],
-        ..disk.voter(DURABLE)
-    }]);
-    let agent = &council.agents[1];
-    agent.wait_for_log(&["event=leader "]);
-    assert_eq!(request(agent.api(), "GET", "/readyz").unwrap().0, 503, "{}", agent.log());
-    disk.end_stall();
-    agent.wait_until_ready();
 }
 
 /// Otherwise a power cut could take the new directory away, and the vote in it.

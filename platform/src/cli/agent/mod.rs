@@ -18,7 +18,6 @@ use crate::runtime::{Bootstrap, CouncilSettings, Settings};
 use crate::services::keys::{KEY_VARIABLE, KeyWords};
 use crate::sys::lines::items;
 use crate::sys::logger;
-use crate::sys::text::cut;
 pub(crate) use error::{OptionError, Wrong};
 pub(crate) use options::OPTIONS;
 
@@ -149,7 +148,7 @@ fn take_host_name(place: &mut heapless::String<NAME_BYTES>) -> Result<(), Option
 
 /// A host name up to its first dot. If this part is too long for midge, a checksum replaces its end.
 fn node_name(host: &str) -> heapless::String<NAME_BYTES, u8> {
-    shortened(cut(host, b'.').map_or(host, |(name, _)| name))
+    shortened(host.split_once('.').map_or(host, |(name, _)| name))
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ use crate::runtime::{Bootstrap, Job};
 use crate::services::keys::{NO_SEAL_CHOICE, SEAL_CHOICES};
 use crate::sys::group::find_group;
 use crate::sys::logger;
-use crate::sys::text::{parse_digits, same_word};
+use crate::sys::text::parse_digits;
 
 pub(crate) const OPTIONS: &[Group] = &[
     Group { options: MAIN, topic: None },
@@ -130,8 +130,7 @@ const SEALING: &[Opt] = &[
         .set(|settings, _, text| set_path(&mut settings.keys.file, text)),
     option!("seal require|accept|off", "whether others need the key; default require").set(
         |settings, _, text| {
-            let choice =
-                SEAL_CHOICES.iter().find(|(name, _)| same_word(name.as_bytes(), text.as_bytes()));
+            let choice = SEAL_CHOICES.iter().find(|(name, _)| name.eq_ignore_ascii_case(text));
             store(&mut settings.keys.sealing, choice.ok_or(Wrong::Is(NO_SEAL_CHOICE))?.1)
         },
     ),

@@ -112,7 +112,7 @@ impl<A: Timed> World<A> {
         let mut busy = false;
         for event in self.events.iter() {
             assert!(self.server.owns(event.token()));
-            self.server.handle_event(&event);
+            self.server.handle_event(event);
             busy = true;
         }
         self.round_without_events() || busy

@@ -88,7 +88,7 @@ fn server_answers_over_a_unix_socket() {
         clients.push(client);
         loop {
             poll.wait(&mut events, Some(Duration::ZERO)).unwrap();
-            events.iter().for_each(|event| server.handle_event(&event));
+            events.iter().for_each(|event| server.handle_event(event));
             if !server.run(Instant::ZERO, &poll, &mut app) && events.is_empty() {
                 break;
             }

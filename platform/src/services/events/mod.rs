@@ -17,7 +17,7 @@ use crate::services::locks::LockReport;
 use crate::state::council_file::Trouble;
 use crate::sys::buffer::TextBuffer;
 use crate::sys::os;
-use crate::sys::text::{parse_hex, parse_number};
+use crate::sys::text::{parse_digits, parse_number};
 
 use record::Value;
 pub(crate) use record::{EventRecord, Kind, MemberFields, Snapshot};
@@ -156,7 +156,7 @@ impl Events {
             return Some(self.first());
         }
         let (life, seq) = id.split_once('-')?;
-        let (life, seq) = (parse_hex(life)?, parse_number(seq.as_bytes())?);
+        let (life, seq) = (parse_digits(life, 16)?, parse_number(seq.as_bytes())?);
         let is_known = life == u64::from(self.life) && seq <= self.last;
         Some(if is_known { seq + 1 } else { 0 })
     }

@@ -17,7 +17,6 @@ use midge::council::{
 use midge::limits::VOTERS;
 use midge::wire::crc_32c;
 use nix::fcntl::{OFlag, open};
-use nix::libc;
 use nix::sys::stat::Mode;
 use nix::unistd::{geteuid, mkfifo, setfsuid};
 

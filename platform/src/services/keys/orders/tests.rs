@@ -17,7 +17,7 @@ fn messages_arrive_while_the_state_directory_hangs() {
     // A helper that never answers: its end of the socket stays open.
     let hang: helper::Start = |_, socket| {
         core::mem::forget(socket);
-        Ok(0)
+        Ok(())
     };
     let (poll, directory) = (Poll::new().unwrap(), std::fs::File::open("/proc/self").unwrap());
     let directory = Some(directory.as_fd());

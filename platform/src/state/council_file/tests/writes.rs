@@ -252,7 +252,7 @@ fn write_is_retried_if_the_new_file_was_locked() {
 fn helper_of_an_agent_that_has_ended_writes_nothing() {
     static GATE: Mutex<()> = Mutex::new(());
     static HELPER: Mutex<Option<JoinHandle<()>>> = Mutex::new(None);
-    fn start_late(work: &Work<'_>, socket: Socket) -> Result<libc::pid_t, Errno> {
+    fn start_late(work: &Work<'_>, socket: Socket) -> Result<(), Errno> {
         let Work { run, kind, directory, input } = *work;
         let directory = directory.map(|directory| directory.try_clone_to_owned().unwrap());
         let input = input.to_vec();
@@ -262,7 +262,7 @@ fn helper_of_an_agent_that_has_ended_writes_nothing() {
             Work { run, kind, directory, input: &input }.run(&socket);
         });
         *HELPER.lock().unwrap() = Some(thread);
-        Ok(0)
+        Ok(())
     }
     // An agent writes its first record to a new file, and the next one to a slot. The test delays a write of each kind.
     for before in [0, 1] {
