@@ -247,13 +247,24 @@ fn command_ends_in_time_when_the_network_of_the_leader_is_cut() {
     });
 }
 
+/// Under a CPU limit, the previous node may need long to end its command. With a tenth of a processor, that is 2 s.
+#[test]
+fn command_starts_after_a_delay_under_a_cpu_limit() {
+    with_cgroups("echo 10000 100000 >cpu.max", || {
+        let agent = MockAgent::start(|_| answer(200, &leader(4_000, true, true)));
+        let start_us = now_us();
+        let output = midge(&["lead", "--api", &agent.api(), "--wait=0", "--", "true"]);
+        assert!(output.status.success() && now_us() >= start_us + 2_000_000, "{output:?}");
+    });
+}
+
 /// Runs a test in a mount namespace of its own, in which `script` has filled an empty `/sys/fs/cgroup`.
-pub(crate) fn with_cgroups(script: &str, test: impl FnOnce() + Send) {
+fn with_cgroups(script: &str, test: impl FnOnce() + Send) {
     if !geteuid().is_root() {
         return skip("own-cgroups");
     }
     let script = format!(
-        "mount --make-rprivate / && mount -t tmpfs none /sys/fs/cgroup && cd /sys/fs/cgroup && mkdir cpu && {script}"
+        "mount --make-rprivate / && mount -t tmpfs none /sys/fs/cgroup && cd /sys/fs/cgroup && {script}"
     );
     thread::scope(|scope| {
         let thread = scope.spawn(|| {

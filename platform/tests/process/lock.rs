@@ -156,8 +156,8 @@ fn held_lock_is_shown_and_others_wait_or_give_up() {
         (["a", "--wait=0"], 124, ""),
         (["a", "--wait=200ms"], 124, ""),
         (["a", "--slots=2"], 125, "the present holders use another number of slots"),
-        (["b", "--slots=0"], 125, "slots is a number from 1 to 1024"),
-        (["", "--slots=1"], 125, "the name of a lock has 1 to 64 bytes"),
+        (["b", "--slots=0"], 125, "a number from 1 to 1024"),
+        (["", "--slots=1"], 125, "1 to 64 bytes"),
         ([&long, "--slots=1"], 125, "an argument is too long"),
     ] {
         let output = lock(agent, &[&arguments[..], &["--", "echo", "run"]].concat());

@@ -156,7 +156,8 @@ impl Job {
         let first_answer_by = os::now() + TIMEOUT;
         // A new leader waits for a lease before it grants locks.
         let usual_trouble = if self.lock.is_some() { ELECTION_TIME + LEASE } else { ELECTION_TIME };
-        let mut report_at = os::now() + usual_trouble;
+        let (mut report_at, mut is_reported) = (os::now() + usual_trouble, false);
+        // `has_verdict`: the agent has granted or denied the lease. `is_denied`: its last answer has denied it.
         let (mut has_waited, mut is_denied, mut has_verdict) = (false, false, false);
         loop {
             self.handle_signals();
@@ -193,22 +194,22 @@ impl Job {
                 deadline if is_denied => deadline,
                 deadline => deadline.max(self.start_at) + TIMEOUT,
             };
-            if now >= until {
+            let is_over = now >= until;
+            // Trouble is reported once, if it lasts longer than a change of the leader.
+            if !has_trouble {
+                (report_at, is_reported) = (now + usual_trouble, false);
+            } else if (is_over || now >= report_at) && !mem::replace(&mut is_reported, true) {
+                self.report_trouble();
+            }
+            if is_over {
                 self.lease.release();
-                if has_trouble || !self.is_quiet && !self.has_run {
-                    self.report_trouble();
-                }
                 if self.has_run || is_unclear || !has_verdict {
                     return Err(Failure::Failed);
                 }
+                if !has_trouble && !self.is_quiet {
+                    self.report_trouble();
+                }
                 os::exit(WAIT_TIMED_OUT);
-            }
-            // Trouble is reported once, if it lasts longer than a change of the leader.
-            if !has_trouble {
-                report_at = now + usual_trouble;
-            } else if now >= report_at && self.lease.has_answered() && until > now + ELECTION_TIME {
-                self.report_trouble();
-                report_at = Instant::FAR_FUTURE;
             }
             let next = self.lease.show_job(now).min(self.lease.poll_timeout());
             let sources = [Some(self.wrapper.signals.as_fd()), self.lease.source(), None];
