@@ -1,38 +1,24 @@
 //! What the system knows of the machine's addresses and routes. No function here sends a datagram.
 
 use core::mem;
-use core::net::SocketAddr;
 use std::ffi::c_int;
 
 use midge::Address;
 use nix::errno::Errno;
 use nix::libc;
-use nix::sys::socket::{
-    AddressFamily, SockType, SockaddrStorage, getsockname, setsockopt, sockopt,
-};
+use nix::sys::socket::{SockType, setsockopt, sockopt};
 
 use super::address::is_loopback;
-use crate::sys::socket::Socket;
-
-/// A socket for the IP version of this address.
-pub(super) fn socket_for(is_v4: bool, kind: SockType) -> Result<Socket, Errno> {
-    Socket::new(if is_v4 { AddressFamily::Inet } else { AddressFamily::Inet6 }, kind)
-}
-
-fn to_system(address: Address) -> SockaddrStorage {
-    SocketAddr::from(address).into()
-}
+use crate::sys::socket::{Socket, to_system};
 
 fn source_of(socket: &Socket, target: Address) -> Result<Address, Errno> {
     socket.connect(&to_system(target))?;
-    let own = getsockname::<SockaddrStorage>(socket.raw())?;
-    let v4 = own.as_sockaddr_in().map(|own| Address::v4(own.ip().octets(), 0));
-    v4.or(own.as_sockaddr_in6().map(|own| Address::v6(own.ip().octets(), 0))).ok_or(Errno::EINVAL)
+    socket.local_address().map(|own| own.with_port(0))
 }
 
 /// The address from which the machine sends to `target`, with port 0.
 pub(super) fn source_for(target: Address) -> Result<Address, Errno> {
-    let socket = socket_for(target.is_v4(), SockType::Datagram)?;
+    let socket = Socket::new_ip(target.is_v4(), SockType::Datagram)?;
     // This fails for IPv4, which has no temporary addresses.
     let _ = socket.prefer_lasting_source();
     source_of(&socket, target)
@@ -45,7 +31,7 @@ pub(super) fn main_address(own: Address) -> Option<Address> {
     // The nearest addresses may be this machine's, too, or the broadcast address.
     (1..8).find_map(|bits| {
         let (socket, neighbour) =
-            (socket_for(true, SockType::Datagram).ok()?, Address::v4([a, b, c, d ^ bits], 0));
+            (Socket::new_ip(true, SockType::Datagram).ok()?, Address::v4([a, b, c, d ^ bits], 0));
         setsockopt(&socket, sockopt::DontRoute, &true).ok()?;
         source_of(&socket, neighbour).ok().filter(|source| *source != neighbour)
     })
@@ -57,7 +43,7 @@ pub(super) fn has_address(address: Address) -> Option<bool> {
         return Some(true);
     }
     let host = address.with_port(0);
-    let source = socket_for(host.is_v4(), SockType::Datagram).and_then(|socket| {
+    let source = Socket::new_ip(host.is_v4(), SockType::Datagram).and_then(|socket| {
         // Without `bind`, the source would be the first IPv4 address of the network. `bind` alone proves nothing: with
         // `ip_nonlocal_bind`, it accepts every address.
         if host.is_v4() {
@@ -81,7 +67,7 @@ pub(super) fn has_address(address: Address) -> Option<bool> {
 /// The IPv4 address of the oldest interface that is connected to a network, and whether there are others. Newer
 /// interfaces often belong to containers or tunnels. getifaddrs(3) would need a heap, so this follows netdevice(7).
 pub(super) fn first_interface() -> Option<(Address, bool)> {
-    let socket = socket_for(true, SockType::Datagram).ok()?;
+    let socket = Socket::new_ip(true, SockType::Datagram).ok()?;
     // SAFETY: these structures have only numbers, and pointers that may be null.
     let mut interfaces: [libc::ifreq; 32] = unsafe { mem::zeroed() };
     let mut list = libc::ifconf {

@@ -1,14 +1,13 @@
 //! The UDP socket of the node, and functions for other IP sockets of the agent.
 
 use core::fmt;
-use core::net::{Ipv4Addr, Ipv6Addr, SocketAddrV4, SocketAddrV6};
 
 use midge::limits::MTU_BYTES;
 use midge::{Address, Instant, Node, Transmit};
 use nix::errno::Errno;
 use nix::sys::socket::{
-    AddressFamily, Backlog, GetSockOpt, MsgFlags, SetSockOpt, SockType, SockaddrStorage,
-    getsockname, listen, recvfrom, sendto, setsockopt, sockopt,
+    Backlog, GetSockOpt, MsgFlags, SetSockOpt, SockType, listen, recvfrom, sendto, setsockopt,
+    sockopt,
 };
 
 use crate::discovery::address::DEFAULT_PORT;
@@ -16,7 +15,7 @@ use crate::runtime::send_limit::{Receiver, SendLimit};
 use crate::runtime::{Settings, UDP};
 use crate::sys::os::{Reason, retry_while_taken};
 use crate::sys::poll::{Event, Interest, Poll};
-use crate::sys::socket::Socket;
+use crate::sys::socket::{Socket, from_system, to_system};
 
 /// Space for a received datagram. It is one byte longer than the longest valid datagram, so that the node recognises
 /// longer ones.
@@ -25,14 +24,14 @@ pub(crate) type Buffer = [u8; MTU_BYTES + 1];
 /// The least size of each buffer, bytes. Linux allows no more with its traditional `wmem_max` and `rmem_max`.
 const BUFFER_BYTES: usize = 416 * 1024;
 
+const ANY: Address = Address::v6([0; 16], 0);
+
 pub(crate) struct Udp {
     socket: Socket,
     /// The address of the socket, whose port the system may have chosen.
     pub(crate) bound: Address,
     /// Datagrams may be waiting in the socket.
     pub(crate) is_readable: bool,
-    /// Whether the socket is IPv6.
-    v6: bool,
     /// Set while the datagram in `outgoing` waits, because the buffer of the socket is full.
     held: Option<Transmit>,
     limit: SendLimit,
@@ -48,27 +47,19 @@ impl Udp {
     /// # Errors
     /// The address cannot be bound.
     pub(crate) fn bind(settings: &Settings, poll: &Poll) -> Result<Self, BindError> {
-        let address = settings.network.bind;
-        let wanted = address.unwrap_or(Address::v6([0; 16], DEFAULT_PORT));
-        let kind = SockType::Datagram;
-        let result =
-            if address.is_none() { open_any(DEFAULT_PORT, kind) } else { open(wanted, kind) };
-        let bound = result.and_then(|(socket, v6)| {
+        let address = settings.network.bind.unwrap_or(ANY.with_port(DEFAULT_PORT));
+        let opened = open(address, SockType::Datagram).and_then(|(socket, bound)| {
             poll.add(&socket, UDP, Interest::Read)?;
-            let bound = local_address(&socket)?;
-            Ok((socket, v6, bound))
+            Ok((socket, bound))
         });
-        let (socket, v6, bound) = bound.map_err(|error| {
-            let may_lose_vote = settings.state_dir.is_some() && !settings.council.keeps_vote;
-            BindError { option: "bind", address: wanted, error, may_lose_vote }
-        })?;
+        let (socket, bound) =
+            opened.map_err(|error| BindError { option: "bind", address, error })?;
         enlarge_buffer(&socket, sockopt::SndBuf);
         enlarge_buffer(&socket, sockopt::RcvBuf);
         Ok(Self {
             socket,
             is_readable: true,
             bound,
-            v6,
             held: None,
             limit: SendLimit::NEW,
             outgoing: [0; MTU_BYTES],
@@ -84,9 +75,10 @@ impl Udp {
     /// Reads one datagram, if one may be waiting. After an error, only the next event makes this read again: the error
     /// may persist, and would keep the agent busy. The node notices it anyway, because its probes fail.
     pub(crate) fn receive<'b>(&mut self, buffer: &'b mut Buffer) -> Option<(Address, &'b [u8])> {
-        let received = self.is_readable.then(|| receive_from(&self.socket, buffer).ok()).flatten();
+        let received = self.is_readable.then(|| recvfrom(self.socket.raw(), buffer).ok()).flatten();
         self.is_readable = received.is_some();
-        let (from, len) = received?;
+        let (len, from) = received?;
+        let from = from_system(&from?);
         self.limit.note_received(from);
         Some((from, &buffer[..len]))
     }
@@ -133,7 +125,8 @@ impl Udp {
 
     /// Returns `false` if the datagram has to wait. After any other error, it is dropped.
     fn try_send(&mut self, transmit: Transmit) -> bool {
-        let sent = send_to(&self.socket, &self.outgoing[..transmit.len], transmit.to, self.v6);
+        let (datagram, to) = (&self.outgoing[..transmit.len], to_system(transmit.to));
+        let sent = sendto(self.socket.raw(), datagram, &to, MsgFlags::empty());
         let waits = sent == Err(Errno::EAGAIN);
         self.send_dropped += u64::from(sent.is_err() && !waits);
         !waits
@@ -152,51 +145,32 @@ fn enlarge_buffer(socket: &Socket, option: impl GetSockOpt<Val = usize> + SetSoc
     }
 }
 
-/// Binds a socket to `[::]`, where it receives IPv6 and IPv4. If IPv6 is missing or switched off, binds it to `0.0.0.0`
-/// instead. Also returns whether the socket is IPv6.
-fn open_any(port: u16, kind: SockType) -> Result<(Socket, bool), Errno> {
-    match open(Address::v6([0; 16], port), kind) {
-        Err(Errno::EADDRNOTAVAIL | Errno::EAFNOSUPPORT) => open(Address::v4([0; 4], port), kind),
+/// Binds a socket, and returns it with its address. At `[::]`, it accepts IPv4, too, or only that if the machine has no
+/// IPv6.
+fn open(address: Address, kind: SockType) -> Result<(Socket, Address), Errno> {
+    let socket = match bind(address, kind) {
+        Err(Errno::EADDRNOTAVAIL | Errno::EAFNOSUPPORT) if address.with_port(0) == ANY => {
+            bind(Address::v4([0; 4], address.port()), kind)
+        }
         result => result,
-    }
+    }?;
+    let bound = socket.local_address()?;
+    Ok((socket, bound))
 }
 
-/// Reads one datagram. Returns the sender and the length.
-fn receive_from(socket: &Socket, space: &mut [u8]) -> Result<(Address, usize), Errno> {
-    let (len, from) = recvfrom::<SockaddrStorage>(socket.raw(), space)?;
-    let Some(from) = from else { return Ok((Address::NONE, len)) };
-    Ok((from_system(&from), len))
-}
-
-/// Sends one datagram. `v6`: whether the socket is IPv6.
-fn send_to(socket: &Socket, datagram: &[u8], to: Address, v6: bool) -> Result<(), Errno> {
-    let to = to_system(to, v6);
-    sendto(socket.raw(), datagram, &to, MsgFlags::empty()).map(|_| ())
-}
-
-/// Binds a socket. Also returns whether it is IPv6. A socket at `[::]` accepts IPv4, too.
-fn open(address: Address, kind: SockType) -> Result<(Socket, bool), Errno> {
-    let v6 = address.octets_v4().is_none();
-    let socket = socket(v6, kind)?;
-    if v6 {
+fn bind(address: Address, kind: SockType) -> Result<Socket, Errno> {
+    let socket = Socket::new_ip(address.is_v4(), kind)?;
+    if !address.is_v4() {
+        // A system without this option has no temporary addresses.
+        let _ = socket.prefer_lasting_source();
         setsockopt(&socket, sockopt::Ipv6V6Only, &false)?;
     }
     if kind == SockType::Stream {
         // Without this option, a restarted agent could not listen until its old connections have timed out.
         setsockopt(&socket, sockopt::ReuseAddr, &true)?;
-        // With this option, the system sends each part of an HTTP answer without delay. Accepted connections inherit
-        // this option and `TcpUserTimeout`.
-        setsockopt(&socket, sockopt::TcpNoDelay, &true)?;
-        // With this option, the system closes the connection of a client whose host has failed.
-        setsockopt(&socket, sockopt::TcpUserTimeout, &UNACKNOWLEDGED_MS)?;
     }
-    let system = to_system(address, v6);
-    if address.port() == 0 {
-        socket.bind(&system)?;
-    } else {
-        retry_while_taken(Errno::EADDRINUSE, &mut || socket.bind(&system))?;
-    }
-    Ok((socket, v6))
+    retry_while_taken(Errno::EADDRINUSE, &mut || socket.bind(&to_system(address)))?;
+    Ok(socket)
 }
 
 /// How long a TCP client may take to acknowledge data, ms.
@@ -208,54 +182,15 @@ pub(crate) fn listen_tcp(
     address: Address,
     option: &'static str,
 ) -> Result<(Socket, Address), BindError> {
-    let (any, port) = (Address::v6([0; 16], address.port()), address.port());
-    let kind = SockType::Stream;
-    let opened = if address == any { open_any(port, kind) } else { open(address, kind) };
-    let listening = opened.and_then(|(socket, _)| {
+    let listening = open(address, SockType::Stream).and_then(|(socket, bound)| {
+        // Accepted connections inherit these options. Each part of an answer leaves without delay, and the connection
+        // of a client whose host has failed is closed.
+        setsockopt(&socket, sockopt::TcpNoDelay, &true)?;
+        setsockopt(&socket, sockopt::TcpUserTimeout, &UNACKNOWLEDGED_MS)?;
         listen(&socket, Backlog::MAXCONN)?;
-        let bound = local_address(&socket)?;
         Ok((socket, bound))
     });
-    listening.map_err(|error| BindError { option, address, error, may_lose_vote: false })
-}
-
-fn socket(v6: bool, kind: SockType) -> Result<Socket, Errno> {
-    let family = if v6 { AddressFamily::Inet6 } else { AddressFamily::Inet };
-    let socket = Socket::new(family, kind)?;
-    if v6 {
-        // An error does no harm: a system without this option has no temporary addresses.
-        let _ = socket.prefer_lasting_source();
-    }
-    Ok(socket)
-}
-
-fn local_address(socket: &Socket) -> Result<Address, Errno> {
-    getsockname::<SockaddrStorage>(socket.raw()).map(|address| from_system(&address))
-}
-
-/// Converts an address that a system call has returned. The result is never `NONE`, because all sockets here are IP
-/// sockets.
-#[inline(never)]
-fn from_system(address: &SockaddrStorage) -> Address {
-    if let Some(v6) = address.as_sockaddr_in6() {
-        Address::v6(v6.ip().octets(), v6.port())
-    } else if let Some(v4) = address.as_sockaddr_in() {
-        Address::v4(v4.ip().octets(), v4.port())
-    } else {
-        Address::NONE
-    }
-}
-
-/// Converts an address for a system call. For an IPv6 socket, an IPv4 address takes the form `::ffff:10.0.0.1`. With an
-/// IPv4 socket and an IPv6 address, the system call fails.
-fn to_system(address: Address, v6: bool) -> SockaddrStorage {
-    match address.octets_v4() {
-        Some(octets) if !v6 => SocketAddrV4::new(Ipv4Addr::from(octets), address.port()).into(),
-        _ => {
-            let ip = Ipv6Addr::from(*address.octets());
-            SocketAddrV6::new(ip, address.port(), 0, 0).into()
-        }
-    }
+    listening.map_err(|error| BindError { option, address, error })
 }
 
 #[derive(Debug)]
@@ -264,8 +199,6 @@ pub(crate) struct BindError {
     option: &'static str,
     address: Address,
     error: Errno,
-    /// The node may have a vote, and would lose it at another address.
-    may_lose_vote: bool,
 }
 
 impl BindError {
@@ -277,7 +210,7 @@ impl BindError {
 
 impl fmt::Display for BindError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { option, address, error, may_lose_vote } = self;
+        let Self { option, address, error } = self;
         write!(f, "cannot listen on {address}: ")?;
         let why = match error {
             Errno::EADDRINUSE => {
@@ -292,8 +225,6 @@ impl fmt::Display for BindError {
                 ""
             }
         };
-        let vote =
-            if *may_lose_vote { ", and add --keep-vote if this is the only voter" } else { "" };
-        write!(f, "{why} with --{option} ADDR:PORT{vote}")
+        write!(f, "{why} with --{option} ADDR:PORT")
     }
 }

@@ -4,7 +4,10 @@ use std::ffi::CStr;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
-use nix::fcntl::{FlockArg, OFlag, open, openat, renameat};
+use nix::fcntl::{
+    AT_FDCWD, FlockArg, OFlag, OpenHow, ResolveFlag, open, openat, openat2, renameat,
+};
+use nix::libc;
 use nix::sys::stat::Mode;
 use nix::unistd::{Whence, fsync, lseek, read};
 
@@ -20,6 +23,30 @@ pub(crate) fn read_file<'a>(path: &str, space: &'a mut [u8]) -> Result<&'a [u8],
     // This call refuses pipes, because a pipe without a writer would look like an empty file.
     lseek(&file, 0, Whence::SeekSet)?;
     read_all(file, space)
+}
+
+/// A value that changes when a file changes or is replaced. It comes from the caches of the system, so this function
+/// never waits for a disk. `None` if they cannot tell.
+pub(crate) fn cached_stamp(path: &str) -> Option<[u64; 4]> {
+    /// `libc` has neither `AT_STATX_DONT_SYNC` nor `struct statx` for musl.
+    const DONT_SYNC: libc::c_int = 0x4000;
+    let cached = ResolveFlag::from_bits_retain(libc::RESOLVE_CACHED);
+    let how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_CLOEXEC).resolve(cached);
+    let file = openat2(AT_FDCWD, path, how).ok()?;
+    let (flags, mut words) = (libc::AT_EMPTY_PATH | DONT_SYNC, [0_u64; 32]);
+    // SAFETY: the system writes a `struct statx`, which has 256 bytes. The mask asks for the fields of stat(2).
+    let result = unsafe {
+        libc::syscall(
+            libc::SYS_statx,
+            file.as_raw_fd(),
+            c"".as_ptr(),
+            flags,
+            0x7ff,
+            words.as_mut_ptr(),
+        )
+    };
+    // The inode, the size, and the time of the last change.
+    (result == 0).then(|| [words[4], words[5], words[12], words[13]])
 }
 
 /// Opens a file for reading. If the file is a pipe, this function does not wait for a writer.
@@ -114,6 +141,22 @@ pub(crate) fn checksum(bytes: &[u8]) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stamp_changes_when_a_file_is_written_or_replaced() {
+        let path = format!("{}/midge-stamp-{}", std::env::temp_dir().display(), std::process::id());
+        let new = format!("{path}.new");
+        assert_eq!(cached_stamp(&path), None);
+        std::fs::write(&path, "a").unwrap();
+        let first = cached_stamp(&path);
+        assert!(first.is_some() && first == cached_stamp(&path));
+        std::fs::write(&path, "ab").unwrap();
+        let second = cached_stamp(&path);
+        std::fs::write(&new, "ab").unwrap();
+        std::fs::rename(&new, &path).unwrap();
+        assert!(first != second && second != cached_stamp(&path));
+        std::fs::remove_file(path).unwrap();
+    }
 
     #[test]
     fn checksums_are_those_of_fnv_1a() {

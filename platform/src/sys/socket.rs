@@ -4,12 +4,32 @@ use core::fmt;
 use std::ffi::{CStr, c_int};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
 
+use midge::Address;
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::socket::{
-    self, AddressFamily, MsgFlags, Shutdown, SockFlag, SockType, SockaddrLike, UnixAddr,
+    self, AddressFamily, MsgFlags, Shutdown, SockFlag, SockType, SockaddrLike, SockaddrStorage,
+    UnixAddr,
 };
 use nix::sys::stat::stat;
+
+/// Converts the address of an IP socket.
+#[inline(never)]
+pub(crate) fn from_system(address: &SockaddrStorage) -> Address {
+    if let Some(v6) = address.as_sockaddr_in6() {
+        Address::v6(v6.ip().octets(), v6.port())
+    } else {
+        address
+            .as_sockaddr_in()
+            .map_or(Address::NONE, |v4| Address::v4(v4.ip().octets(), v4.port()))
+    }
+}
+
+/// Converts an address for a system call. Linux takes IPv4 addresses for an IPv6 datagram socket, too.
+#[inline(never)]
+pub(crate) fn to_system(address: Address) -> SockaddrStorage {
+    core::net::SocketAddr::from(address).into()
+}
 
 /// A non-blocking socket. Only a helper process or helper thread makes its socket blocking.
 #[derive(Debug)]
@@ -51,6 +71,16 @@ impl Socket {
     /// Those of connect(2).
     pub fn connect(&self, address: &dyn SockaddrLike) -> Result<(), Errno> {
         socket::connect(self.raw(), address)
+    }
+
+    /// Opens a socket for one IP version.
+    pub(crate) fn new_ip(is_v4: bool, kind: SockType) -> Result<Self, Errno> {
+        Self::new(if is_v4 { AddressFamily::Inet } else { AddressFamily::Inet6 }, kind)
+    }
+
+    /// The address of an IP socket.
+    pub(crate) fn local_address(&self) -> Result<Address, Errno> {
+        socket::getsockname(self.raw()).map(|address| from_system(&address))
     }
 
     /// Makes an IPv6 socket send from a permanent address of this machine, if there is one. Without this option, the

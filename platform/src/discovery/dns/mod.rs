@@ -14,7 +14,6 @@ use nix::errno::Errno;
 use nix::sys::socket::{MsgFlags, SockType, SockaddrStorage, recv};
 use nix::sys::utsname::uname;
 
-use super::routes::socket_for;
 use super::seeds::Seeds;
 use crate::sys::files::read_file;
 use crate::sys::os;
@@ -208,7 +207,7 @@ impl Lookup {
                 } else {
                     (SockType::Datagram, Interest::Read)
                 };
-                let socket = socket_for(server.is_ipv4(), kind)?;
+                let socket = Socket::new_ip(server.is_ipv4(), kind)?;
                 match socket.connect(&SockaddrStorage::from(server)) {
                     Ok(()) | Err(Errno::EINPROGRESS) => poll.add(&socket, token, interest)?,
                     Err(error) => return Err(error),

@@ -1,5 +1,6 @@
 //! Reads the key file again every 10 seconds, by its path, so that a replaced file or symbolic link counts, too. A
-//! [helper] reads it, so that the loop never waits for the disk.
+//! [helper] reads it, so that the loop never waits for the disk. A helper costs as much as ten rounds of the loop, so
+//! none starts while the system knows that the file is the same.
 
 use core::fmt::Write as _;
 
@@ -11,7 +12,7 @@ use midge::{Duration, Instant};
 use zeroize::Zeroizing;
 
 use super::file::{self, Trouble};
-use crate::sys::files::checksum;
+use crate::sys::files::{cached_stamp, checksum};
 use crate::sys::helper::{self, Helper, Work};
 use crate::sys::logger::say;
 use crate::sys::os::Reason;
@@ -29,6 +30,10 @@ pub(crate) struct Reader {
     path: &'static str,
     next_read: Instant,
     helper: Option<Helper>,
+    /// The stamp of the file before the last reading.
+    stamp: Option<[u64; 4]>,
+    /// The last reading has found keys.
+    has_keys: bool,
     /// The keys of the last reading, or the checksum of its error.
     last: Result<Vec<Fingerprint, KEYS>, u64>,
 }
@@ -37,7 +42,7 @@ impl Reader {
     /// Watches a file that has these keys now.
     pub(crate) fn new(now: Instant, path: &'static str, keyring: &Keyring) -> Self {
         let last = Ok(keyring.fingerprints().collect());
-        Self { path, next_read: now + INTERVAL, helper: None, last }
+        Self { path, next_read: now + INTERVAL, helper: None, stamp: None, has_keys: false, last }
     }
 
     /// When [`run`](Self::run) is due. It is also due after an event of the helper.
@@ -47,7 +52,7 @@ impl Reader {
 
     /// Makes [`run`](Self::run) read the file as soon as it can, and report even what has not changed.
     pub(crate) fn refresh(&mut self) {
-        (self.next_read, self.last) = (Instant::ZERO, Err(0));
+        (self.next_read, self.stamp, self.last) = (Instant::ZERO, None, Err(0));
     }
 
     /// Returns the keys of the file if they have changed. Logs an error that is new.
@@ -60,6 +65,11 @@ impl Reader {
     ) -> Option<Keyring> {
         if self.poll_timeout() <= now {
             self.next_read = now + INTERVAL;
+            let stamp = cached_stamp(self.path);
+            if stamp.is_some() && stamp == self.stamp && self.has_keys {
+                return None;
+            }
+            (self.stamp, self.has_keys) = (stamp, false);
             let work =
                 Work { run: send_keys, kind: 0, directory: None, input: self.path.as_bytes() };
             let started = Helper::start(start_helper, poll, token, &work);
@@ -73,6 +83,7 @@ impl Reader {
         let answer = answer.get(..len).filter(|it| !it.is_empty())?;
         let keyring =
             answer.strip_prefix(&[0]).and_then(|keys| file::keyring(keys.as_chunks().0).ok());
+        self.has_keys = keyring.is_some();
         let found =
             keyring.as_ref().map(|it| it.fingerprints().collect()).ok_or_else(|| checksum(answer));
         if found == self.last {
