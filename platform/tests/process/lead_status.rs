@@ -73,7 +73,7 @@ fn status_of_the_command_is_passed_on() {
         ("exit 255", Some(255), None, ""),
         ("#!/no/such/interpreter", Some(127), None, "interpreter"),
     ] {
-        write_program(&file, &format!("{script}\n"));
+        write_program(&file, format!("{script}\n"));
         let output = lead(&council.agents[0], &["--", file.to_str().unwrap()]).output().unwrap();
         assert_eq!((output.status.code(), output.status.signal()), (code, signal), "{script}");
         let message = stderr(&output);

@@ -47,15 +47,6 @@ pub(crate) fn eventually<T>(what: &str, mut ask: impl FnMut() -> Result<T, Strin
     }
 }
 
-/// Repeats `attempt` until it takes less than `limit`. If midge has the fault that the test looks for, every attempt
-/// takes longer. A slow machine only needs more attempts.
-pub(crate) fn takes_less_than(limit: Duration, what: &str, mut attempt: impl FnMut() -> Duration) {
-    eventually(what, || {
-        let taken = attempt();
-        if taken < limit { Ok(()) } else { Err(format!("it took {taken:?}")) }
-    });
-}
-
 /// How to start an agent.
 #[derive(Clone)]
 pub(crate) struct Options {
