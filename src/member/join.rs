@@ -247,7 +247,12 @@ impl<const N: usize> Swim<N> {
     /// Sends a hello to a failed member or a seed, if one is due. All N members together send N/10 of these hellos a
     /// second, but at least 1 and at most 10. Each member sends at most one in a period.
     pub(super) fn reconnect(&mut self) {
-        self.timers.set(Timer::Reconnect, self.now + self.setup.period);
+        // If this is due together with the next probe, an idle node wakes up only once for both.
+        let latest = self.now + self.setup.period;
+        self.timers.set(
+            Timer::Reconnect,
+            self.timers.get(Timer::Period).map_or(latest, |due| due.min(latest)),
+        );
         let live = self.table.live_count().max(1);
         let hellos_per_1000_s = (live * 100).clamp(1_000, 10_000);
         // This node sends these hellos at even intervals. With random intervals, the hellos of

@@ -47,7 +47,7 @@ pub(crate) fn run(arguments: Strings, environment: Strings) -> ! {
     if options.is_status_command {
         print(clients::ask(&options));
     }
-    os::exit(take_part(&options).unwrap_or_else(|error| fail(1, format_args!("{error}"))))
+    os::exit(take_part(&options).unwrap_or_else(|error| refuse(&error)))
 }
 
 /// Prints a text, and ends the program. It is no error if the reader has closed the pipe.
@@ -64,19 +64,25 @@ fn fail(status: c_int, why: fmt::Arguments<'_>) -> ! {
     os::exit(status)
 }
 
+fn refuse(error: &StartError) -> ! {
+    fail(1, format_args!("{error}"))
+}
+
 /// Runs the node, and returns the exit status.
 fn take_part(options: &Options) -> Result<c_int, StartError> {
     let settings = &options.settings;
     logger::init(settings.log);
     let node = NODE.take().expect("there is one loop");
-    let mut driver = Driver::open(settings, node, helper::fork, true)?;
+    // A move of the driver would take more pages of the stack.
+    let mut driver = Driver::open(settings, node, helper::fork, true);
+    let driver = driver.as_mut().unwrap_or_else(|error| refuse(error));
     let memory = DISCOVERY.take().expect("there is one loop");
     for seed in &options.seeds {
         // The options have only usable addresses, and few of them.
         let _ = memory.seeds.add_address(Source::Options, *seed);
     }
     let mut discovery = driver.discovery(memory);
-    start_node(&mut discovery, &mut driver)?;
+    start_node(&mut discovery, driver)?;
     let socket = bind_unix(&options.socket_path(), ACCESS);
     let socket =
         socket.unwrap_or_else(|error| fail(1, format_args!("--api: {}: {error}", options.api)));

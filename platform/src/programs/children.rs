@@ -318,6 +318,8 @@ impl<'m> Children<'m> {
         self.run(now, poll, (job, kind), &mut variables, input.as_bytes());
     }
 
+    // Inlined, its buffers would take pages of the stack in each round of the loop.
+    #[inline(never)]
     fn run_hook(
         &mut self,
         now: Instant,

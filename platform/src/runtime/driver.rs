@@ -93,6 +93,7 @@ impl<'s> Driver<'s> {
     ///
     /// # Errors
     /// The agent cannot start.
+    #[inline(never)]
     pub(crate) fn open(
         settings: &'s Settings,
         node: &'s mut Node<CAPACITY>,
@@ -139,6 +140,7 @@ impl<'s> Driver<'s> {
     ///
     /// # Errors
     /// The core refuses the settings, or there are no random numbers.
+    #[inline(never)]
     pub(crate) fn start_node(&mut self, address: Address, tags: &str) -> Result<(), StartError> {
         let Settings { member, clock, council, .. } = self.settings;
         let (mut entropy, mut random) = ([0; 32], [[0; 8]; 2]);

@@ -28,13 +28,7 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
     let memory = Memory::take_static().ok_or(Failure::Failed)?;
     let settings = read_settings(options, &mut memory.tables.discovery.seeds)?;
     logger::init(settings.log);
-    match process::run(&settings, memory) {
-        Ok(false) => Ok(()),
-        Ok(true) => Err(Failure::failed(format_args!(
-            "interrupted; the other nodes may see this one as failed"
-        ))),
-        Err(error) => Err(Failure::failed(format_args!("{error}"))),
-    }
+    process::run(&settings, memory)
 }
 
 /// This function is not inlined, so that its part of the stack is free again when the driver runs.

@@ -1,11 +1,13 @@
 //! The agent as a process of its own. It has the API, runs programs, and reports to the service manager.
 
+use core::fmt::Display;
+
 use midge::Instant;
 
 use crate::api::dump::dump;
 use crate::api::memory::Memory;
 use crate::api::server::{ApiServer, DESCRIPTORS};
-use crate::api::socket::NoApi;
+use crate::cli::Failure;
 use crate::programs::{self, children::Children};
 use crate::runtime::{Door, Driver, PROGRAM, Services, Settings, StartError};
 use crate::services::locks::Locks;
@@ -15,21 +17,26 @@ use crate::sys::signals::Request;
 use crate::sys::systemd::Manager;
 use crate::sys::{helper, os};
 
-struct Process<'s> {
-    services: Services<'s>,
-    api: ApiServer<'s>,
-    children: Children<'s>,
+struct Process<'p, 's> {
+    services: &'p mut Services<'s>,
+    api: &'p mut ApiServer<'s>,
+    children: &'p mut Children<'s>,
     manager: Manager,
 }
 
-/// Runs the agent until it ends. Returns whether a second SIGINT has ended it early.
-pub(super) fn run(settings: &Settings, memory: &mut Memory) -> Result<bool, NoApi> {
+/// Runs the agent until it ends.
+pub(super) fn run(settings: &Settings, memory: &mut Memory) -> Result<(), Failure> {
     let Memory { node, tables, buffers, outputs } = memory;
+    let fail = |error: &dyn Display| Failure::failed(format_args!("{error}"));
     os::raise_descriptor_limit(DESCRIPTORS);
-    let mut driver = Driver::open(settings, node, helper::fork, true)?;
-    let services = Services::start(&mut driver, tables)?;
-    let api = ApiServer::new(&driver, buffers)?;
-    services.log_start(&driver, api.path);
+    // These large values stay where they are made. Each move would take more pages of the stack.
+    let mut driver = Driver::open(settings, node, helper::fork, true);
+    let driver = driver.as_mut().map_err(|error| fail(error))?;
+    let mut services = Services::start(driver, tables);
+    let services = services.as_mut().map_err(|error| fail(error))?;
+    let mut api = ApiServer::new(driver, buffers);
+    let api = api.as_mut().map_err(|error| fail(error))?;
+    services.log_start(driver, api.path);
     let Settings { commands, publish_interval, environment, .. } = *settings;
     let programs = programs::Settings {
         commands,
@@ -38,16 +45,19 @@ pub(super) fn run(settings: &Settings, memory: &mut Memory) -> Result<bool, NoAp
         api: api.path,
         token: PROGRAM,
     };
-    let children = Children::new(&programs, outputs);
+    let children = &mut Children::new(&programs, outputs);
     let mut process =
         Process { services, api, children, manager: Manager::new(settings.environment) };
     // SAFETY: the process has only one thread.
     unsafe { os::release_stack() };
-    driver.run(&mut process)?;
-    Ok(driver.is_interrupted)
+    driver.run(&mut process).map_err(|error| fail(&error))?;
+    if driver.is_interrupted {
+        return Err(fail(&"interrupted; the other nodes may see this one as failed"));
+    }
+    Ok(())
 }
 
-impl Door for Process<'_> {
+impl Door for Process<'_, '_> {
     fn parts(&mut self) -> Option<(&mut Locks, &mut Messages)> {
         Some((self.services.locks, self.services.messages))
     }
@@ -102,12 +112,12 @@ impl Door for Process<'_> {
 
     fn report(&mut self, driver: &mut Driver<'_>) {
         self.services.report(driver);
-        self.api.wake(driver, &mut self.services);
+        self.api.wake(driver, self.services);
     }
 
     fn is_needed(&mut self, driver: &mut Driver<'_>) -> bool {
         self.services.stop(driver);
-        self.api.wake(driver, &mut self.services);
+        self.api.wake(driver, self.services);
         self.children.stop(os::now(), &*self.services.events) || self.api.is_needed(driver)
     }
 }
