@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::http::{
     ContentType, Cursor, NO_PLACE, Next, PAGE_BYTES, Reply, Request, StatusCode, percent_decode,
 };
+use crate::sys::buffer::TextBuffer;
 use crate::sys::text::{parse_decimal, parse_number};
 
 /// Space for the decoded arguments of a request. The longest ones are 16 members in `without`.
@@ -217,11 +218,20 @@ impl<'c, 'r> Call<'c, 'r> {
 
     /// Writes one of the two forms, and ends the line.
     pub(super) fn line(&mut self, json: &impl Serialize, text: &dyn Display) {
-        if self.is_text {
-            return self.text_line(text);
+        if let Some(page) = self.unless_text(text) {
+            page.json(json);
+            page.push(b"\n");
         }
-        self.reply.page().json(json);
-        self.reply.page().push(b"\n");
+    }
+
+    /// Writes the line for a client that wants text. For any other client, returns the page.
+    #[inline(never)]
+    fn unless_text(&mut self, text: &dyn Display) -> Option<&mut TextBuffer<'r>> {
+        if self.is_text {
+            self.text_line(text);
+            return None;
+        }
+        Some(self.reply.page())
     }
 
     /// Writes a line without the spaces that empty columns leave at its end.
@@ -237,20 +247,18 @@ impl<'c, 'r> Call<'c, 'r> {
     /// Begins an answer whose items follow one by one. The last field of `head` is their array, still empty.
     pub(super) fn begin_list(&mut self, head: &impl Serialize, titles: &dyn Display) {
         self.begin(StatusCode::Ok);
-        if self.is_text {
-            return self.text_line(titles);
+        if let Some(page) = self.unless_text(titles) {
+            page.json(head);
+            page.take_back("]}".len());
         }
-        self.reply.page().json(head);
-        self.reply.page().take_back("]}".len());
     }
 
     pub(super) fn item(&mut self, json: &impl Serialize, text: &dyn Display) {
         let had_items = core::mem::replace(&mut self.cursor.has_items, true);
-        if self.is_text {
-            return self.text_line(text);
+        if let Some(page) = self.unless_text(text) {
+            page.push(if had_items { b",\n" } else { b"\n" });
+            page.json(json);
         }
-        self.reply.page().push(if had_items { b",\n" } else { b"\n" });
-        self.reply.page().json(json);
     }
 
     /// Ends the array and the answer. `text` has its own line break.

@@ -64,7 +64,7 @@ impl fmt::Display for Pairs<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (at, figure) in self.0.iter().enumerate() {
             f.write_str(if at > 0 { " " } else { "" })?;
-            f.write_str(figure.name())?;
+            f.write_str(figure.name)?;
             write!(f, "={}", figure.value)?;
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use core::fmt::{self, Display};
 
-use base64ct::{Base64, Encoding as _};
+use base64ct::{Base64Unpadded, Encoding as _};
 use midge::message::{Failure, Kind};
 use midge::{Address, Duration, Instant};
 
@@ -147,10 +147,11 @@ fn write_next_line(call: &mut Call<'_, '_>, member: &Who<'_>, body: &[u8]) -> bo
 
 fn in_base64(bytes: &[u8]) -> impl Display {
     fmt::from_fn(move |f| {
-        // Base64 turns 3 bytes into 4 digits, so only the last piece has padding.
-        bytes.chunks(48).try_for_each(|piece| {
-            f.write_str(Base64::encode(piece, &mut [0; 64]).unwrap_or_default())
-        })
+        // Each 3 bytes are 4 digits, so the pieces fit together.
+        for piece in bytes.chunks(48) {
+            f.write_str(Base64Unpadded::encode(piece, &mut [0; 64]).unwrap_or_default())?;
+        }
+        f.write_str(["", "==", "="][bytes.len() % 3])
     })
 }
 

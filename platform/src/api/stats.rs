@@ -15,7 +15,6 @@ use crate::http::{ContentType, Stats as Http, StatusCode};
 use crate::programs::hooks::HookStats;
 use crate::sys::buffer::TextBuffer;
 use crate::sys::json::Text;
-use Kind::{Counter, Gauge};
 
 /// Counters of the agent's event loop.
 #[derive(Clone, Copy, Debug, Default)]
@@ -84,136 +83,128 @@ pub(crate) struct Counters {
 
 /// A counter or gauge.
 #[derive(Clone, Copy)]
-pub(crate) struct Figure {
-    kind: Kind,
-    /// The name in `/v1/stats`, a space, and the meaning. If the name ends with `_us`, `/metrics` shows seconds.
-    text: &'static str,
-    pub(crate) value: u64,
+pub(super) struct Figure {
+    is_counter: bool,
+    /// As in `/v1/stats`. If it ends with `_us`, `/metrics` shows seconds.
+    pub(super) name: &'static str,
+    meaning: &'static str,
+    pub(super) value: u64,
 }
 
 impl Figure {
-    pub(crate) fn name(&self) -> &'static str {
-        self.name_and_meaning().0
-    }
-
-    fn name_and_meaning(&self) -> (&'static str, &'static str) {
-        self.text.split_once(' ').unwrap_or((self.text, ""))
+    fn new((row, value): (&'static str, u64)) -> Self {
+        let (kind, rest) = row.split_once(' ').unwrap_or_default();
+        let (name, meaning) = rest.split_once(' ').unwrap_or_default();
+        Self { is_counter: kind == "counter", name, meaning, value }
     }
 }
 
-#[derive(Clone, Copy)]
-enum Kind {
-    Counter,
-    Gauge,
-}
-
-type Figures = Vec<Figure, 72>;
-
-#[inline(never)]
-fn push(figures: &mut Figures, kind: Kind, text: &'static str, value: u64) {
-    // There is room for all, as a test shows.
-    let _ = figures.push(Figure { kind, text, value });
+/// Makes figures from rows of `"KIND NAME MEANING" => value`. One text takes fewer bytes than a table of texts.
+macro_rules! figures {
+    ($($text:literal => $value:expr,)*) => {
+        concat!($($text, "\n",)*).split('\n').zip([$($value,)*]).map(Figure::new).collect()
+    };
 }
 
 /// All figures. A test checks that `docs/metrics.md` has each of them.
 #[inline(never)]
 #[rustfmt::skip]
-pub(super) fn figures<const N: usize>(api: &Api<'_, N>) -> Figures {
+pub(super) fn figures<const N: usize>(api: &Api<'_, N>) -> Vec<Figure, 72> {
     let stats = api.node.stats();
     let status = api.node.status();
     let counters = api.counters;
     let Counters { http, event_loop, syncs, .. } = counters;
     let Leadership { term, valid, .. } = api.leadership();
-    let mut figures = Vec::new();
-    let mut add = |kind, text, value| push(&mut figures, kind, text, value);
-    add(Counter, "datagrams_in datagrams accepted", stats.datagrams_in);
-    add(Counter, "datagrams_out datagrams built", stats.datagrams_out);
-    add(Counter, "bytes_in bytes of UDP payload accepted", stats.bytes_in);
-    add(Counter, "bytes_out bytes of UDP payload built", stats.bytes_out);
-    add(Counter, "send_dropped datagrams that could not be sent", counters.send_dropped);
-    add(Counter, "receive_dropped datagrams that the kernel dropped because the agent did not read them in time", counters.receive_dropped);
-    add(Counter, "unknown_sections sections of a later protocol version, skipped", stats.unknown_sections.into());
-    add(Counter, "probes probes started", stats.probes.into());
-    add(Counter, "probes_failed probes without an ack", stats.probes_failed.into());
-    add(Counter, "refutations suspicions of this node that it refuted", stats.refutations.into());
-    add(Counter, "reconciliations reconciliations of two member tables started", stats.reconciliations.into());
-    add(Counter, "rows_refused rumours and introductions that found no room in the member table", stats.rows_refused.into());
-    add(Counter, "accusations_ignored suspicions and reported failures ignored because their sender had sent too many", stats.accusations_ignored.into());
-    add(Counter, "requests_ignored requests ignored because their sender had sent too many", stats.requests_ignored.into());
-    add(Counter, "epochs_ignored rumours ignored because their epoch is too far in the future", stats.epochs_ignored.into());
-    add(Counter, "overflows answers, relayed pings or page requests dropped because a queue was full", stats.overflows.into());
-    add(Counter, "council_refused council messages that were malformed, from another council, or for another node", stats.council_refused.into());
-    add(Counter, "events events of this node", api.events.last());
-    add(Counter, "events_lost events that were lost because too many members were forgotten at once", stats.events_lost.into());
-    add(Counter, "api_connections connections to the API", http.connections);
-    add(Counter, "api_requests requests that were not malformed", http.requests);
-    add(Counter, "api_refused requests that were malformed, too large or not supported", http.refused);
-    add(Counter, "api_timeouts connections closed because they took too long", http.timeouts);
-    add(Counter, "api_busy connections and requests refused because all places were taken", http.busy);
-    add(Counter, "api_evicted connections closed to make room for others", http.evicted);
-    add(Counter, "api_accept_errors connections that could not be accepted", http.accept_errors);
-    add(Counter, "log_dropped log lines dropped because stderr was not read in time", counters.log_dropped.into());
-    add(Counter, "state_errors failed writes to --state-dir", counters.state_errors.into());
-    add(Counter, "hook_runs programs started by --on-event", counters.hooks.runs);
-    add(Counter, "hook_failures programs that are missing, or did not exit with 0", counters.hooks.failed);
-    add(Counter, "hook_events_merged events skipped because a newer one replaced them", counters.hooks.merged);
-    add(Counter, "hook_events_lost events lost because a program fell too far behind", counters.hooks.lost);
-    add(Counter, "allocations heap allocations since the loop started", event_loop.allocations.into());
-    add(Counter, "loop_rounds rounds of the agent's loop", event_loop.rounds);
-    add(Counter, "loop_busy_us time that the loop spent working, not waiting", event_loop.busy_us);
-    add(Gauge, "loop_longest_us the longest round since the start, and so the longest wait of a datagram or request", event_loop.longest_us);
-    add(Counter, "syncs times that a voter's record was synced to --state-dir", syncs.count);
-    add(Gauge, "sync_longest_us the longest sync, including one that is still running", syncs.longest_us);
-    add(Gauge, "rtt_us the smoothed round-trip time of probes", stats.rtt_us.into());
     let (held, waiting) = api.locks.counts();
     let messages = &api.messages.stats;
-    add(Gauge, "locks_held locks that the clients of this agent hold", held.into());
-    add(Gauge, "locks_waiting locks that the clients of this agent wait for", waiting.into());
-    add(Counter, "lock_grants locks that clients of this agent got", api.locks.stats.grants);
-    add(Counter, "lock_losses locks that clients of this agent lost", api.locks.stats.losses);
-    add(Counter, "lock_wait_us how long clients of this agent waited for the locks that they got", api.locks.stats.wait_us);
-    add(Counter, "message_answers answers that clients of this agent got to their messages", messages.answers);
-    add(Counter, "message_failures messages of clients of this agent that got no answer", messages.failures);
-    add(Counter, "messages_received messages that programs of this node got", messages.received);
-    add(Counter, "message_program_failures messages that a program of this node could not answer, or not in time", messages.program_failures);
-    // `/v1/stats` ends here.
-    add(Gauge, "health the local health multiplier", status.health.into());
-    add(Gauge, "capacity how many members there is room for", status.capacity.into());
-    add(Gauge, "seeds addresses to join through", status.seeds.len() as u64);
-    add(Gauge, "ready 1 once this node has joined or has known a leader, as /readyz says", api.ready.into());
-    add(Gauge, "joined 1 if another live member is known, or there is nothing to join", status.joined.into());
-    add(Gauge, "isolated 1 if members are known, but none has answered for 10 periods", status.isolated.into());
-    add(Gauge, "partial 1 if the cluster is larger than the member table", status.partial.into());
-    add(Gauge, "leads 1 while this node leads for certain", matches!(valid, Validity::Yes(_)).into());
-    add(Gauge, "leader_known 1 if this node leads, or knows of another leader", (valid != Validity::No).into());
-    add(Gauge, "term the fencing token of the last leadership that this node knows of", term.token());
     let voters = api.node.voters(api.now);
-    add(Gauge, "voters voters, as far as this node knows", voters.len() as u64);
-    add(Gauge, "live_voters voters that are alive or suspect, as far as this node knows", count_live(&voters) as u64);
     let has_other = api.node.other_council(api.now).is_some();
-    add(Gauge, "other_council 1 while a member follows the leader of another council", has_other.into());
     let own = api.node.record().council;
     let named = api.node.claim_entry().map_or(own, |entry| entry.council);
-    add(Gauge, "lost_claim 1 while the claim names another council", (own.is_some() && named.is_some() && named != own).into());
-    add(Gauge, "uptime_us time since the start of the agent", api.now.since(api.about.started).as_micros());
-    figures
+    figures! {
+        "counter datagrams_in datagrams accepted" => stats.datagrams_in,
+        "counter datagrams_out datagrams built" => stats.datagrams_out,
+        "counter bytes_in bytes of UDP payload accepted" => stats.bytes_in,
+        "counter bytes_out bytes of UDP payload built" => stats.bytes_out,
+        "counter send_dropped datagrams that could not be sent" => counters.send_dropped,
+        "counter receive_dropped datagrams that the kernel dropped because the agent did not read them in time" => counters.receive_dropped,
+        "counter unknown_sections sections of a later protocol version, skipped" => stats.unknown_sections.into(),
+        "counter probes probes started" => stats.probes.into(),
+        "counter probes_failed probes without an ack" => stats.probes_failed.into(),
+        "counter refutations suspicions of this node that it refuted" => stats.refutations.into(),
+        "counter reconciliations reconciliations of two member tables started" => stats.reconciliations.into(),
+        "counter rows_refused rumours and introductions that found no room in the member table" => stats.rows_refused.into(),
+        "counter accusations_ignored suspicions and reported failures ignored because their sender had sent too many" => stats.accusations_ignored.into(),
+        "counter requests_ignored requests ignored because their sender had sent too many" => stats.requests_ignored.into(),
+        "counter epochs_ignored rumours ignored because their epoch is too far in the future" => stats.epochs_ignored.into(),
+        "counter overflows answers, relayed pings or page requests dropped because a queue was full" => stats.overflows.into(),
+        "counter council_refused council messages that were malformed, from another council, or for another node" => stats.council_refused.into(),
+        "counter events events of this node" => api.events.last(),
+        "counter events_lost events that were lost because too many members were forgotten at once" => stats.events_lost.into(),
+        "counter api_connections connections to the API" => http.connections,
+        "counter api_requests requests that were not malformed" => http.requests,
+        "counter api_refused requests that were malformed, too large or not supported" => http.refused,
+        "counter api_timeouts connections closed because they took too long" => http.timeouts,
+        "counter api_busy connections and requests refused because all places were taken" => http.busy,
+        "counter api_evicted connections closed to make room for others" => http.evicted,
+        "counter api_accept_errors connections that could not be accepted" => http.accept_errors,
+        "counter log_dropped log lines dropped because stderr was not read in time" => counters.log_dropped.into(),
+        "counter state_errors failed writes to --state-dir" => counters.state_errors.into(),
+        "counter hook_runs programs started by --on-event" => counters.hooks.runs,
+        "counter hook_failures programs that are missing, or did not exit with 0" => counters.hooks.failed,
+        "counter hook_events_merged events skipped because a newer one replaced them" => counters.hooks.merged,
+        "counter hook_events_lost events lost because a program fell too far behind" => counters.hooks.lost,
+        "counter allocations heap allocations since the loop started" => event_loop.allocations.into(),
+        "counter loop_rounds rounds of the agent's loop" => event_loop.rounds,
+        "counter loop_busy_us time that the loop spent working, not waiting" => event_loop.busy_us,
+        "gauge loop_longest_us the longest round since the start, and so the longest wait of a datagram or request" => event_loop.longest_us,
+        "counter syncs times that a voter's record was synced to --state-dir" => syncs.count,
+        "gauge sync_longest_us the longest sync, including one that is still running" => syncs.longest_us,
+        "gauge rtt_us the smoothed round-trip time of probes" => stats.rtt_us.into(),
+        "gauge locks_held locks that the clients of this agent hold" => held.into(),
+        "gauge locks_waiting locks that the clients of this agent wait for" => waiting.into(),
+        "counter lock_grants locks that clients of this agent got" => api.locks.stats.grants,
+        "counter lock_losses locks that clients of this agent lost" => api.locks.stats.losses,
+        "counter lock_wait_us how long clients of this agent waited for the locks that they got" => api.locks.stats.wait_us,
+        "counter message_answers answers that clients of this agent got to their messages" => messages.answers,
+        "counter message_failures messages of clients of this agent that got no answer" => messages.failures,
+        "counter messages_received messages that programs of this node got" => messages.received,
+        "counter message_program_failures messages that a program of this node could not answer, or not in time" => messages.program_failures,
+        // `/v1/stats` ends here.
+        "gauge health the local health multiplier" => status.health.into(),
+        "gauge capacity how many members there is room for" => status.capacity.into(),
+        "gauge seeds addresses to join through" => status.seeds.len() as u64,
+        "gauge ready 1 once this node has joined or has known a leader, as /readyz says" => api.ready.into(),
+        "gauge joined 1 if another live member is known, or there is nothing to join" => status.joined.into(),
+        "gauge isolated 1 if members are known, but none has answered for 10 periods" => status.isolated.into(),
+        "gauge partial 1 if the cluster is larger than the member table" => status.partial.into(),
+        "gauge leads 1 while this node leads for certain" => matches!(valid, Validity::Yes(_)).into(),
+        "gauge leader_known 1 if this node leads, or knows of another leader" => (valid != Validity::No).into(),
+        "gauge term the fencing token of the last leadership that this node knows of" => term.token(),
+        "gauge voters voters, as far as this node knows" => voters.len() as u64,
+        "gauge live_voters voters that are alive or suspect, as far as this node knows" => count_live(&voters) as u64,
+        "gauge other_council 1 while a member follows the leader of another council" => has_other.into(),
+        "gauge lost_claim 1 while the claim names another council" => (own.is_some() && named.is_some() && named != own).into(),
+        "gauge uptime_us time since the start of the agent" => api.now.since(api.about.started).as_micros(),
+    }
 }
 
 /// `/v1/stats` shows the figures before `health`. Other endpoints have the rest.
 pub(super) fn stats<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
     let (figures, counts) = (figures(api), api.node.stats().rejects);
     let rejects = Reject::ALL.map(|it| Figure {
-        kind: Counter,
-        text: it.name(),
+        is_counter: true,
+        meaning: "",
+        name: it.name(),
         value: counts[it.index()].into(),
     });
-    let figures = figures.split(|figure| figure.name() == "health").next().unwrap_or_default();
+    let figures = figures.split(|figure| figure.name == "health").next().unwrap_or_default();
     call.begin(StatusCode::Ok);
     let page = call.reply.page();
     if call.is_text {
         for (group, figures) in [("", figures), ("rejects ", &rejects)] {
             for figure in figures {
-                let (name, width) = (figure.name(), 25 - group.len());
+                let (name, width) = (figure.name, 25 - group.len());
                 page.display(&format_args!("{group}{:width$} {}\n", Text::Of(&name), figure.value));
             }
         }
@@ -231,7 +222,7 @@ struct Numbers<'a>(&'a [Figure]);
 
 impl Serialize for Numbers<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.0.iter().map(|figure| (figure.name(), figure.value)))
+        serializer.collect_map(self.0.iter().map(|figure| (figure.name, figure.value)))
     }
 }
 
@@ -278,13 +269,13 @@ pub(super) fn metrics<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, 
 }
 
 fn write_figure(page: &mut TextBuffer<'_>, figure: &Figure) {
-    let (name, meaning) = figure.name_and_meaning();
+    let Figure { name, meaning, .. } = *figure;
     let stem = name.strip_suffix("_us");
-    let suffix = match (figure.kind, stem.is_some()) {
-        (Counter, true) => "_seconds_total",
-        (Counter, false) => "_total",
-        (Gauge, true) => "_seconds",
-        (Gauge, false) => "",
+    let suffix = match (figure.is_counter, stem.is_some()) {
+        (true, true) => "_seconds_total",
+        (true, false) => "_total",
+        (false, true) => "_seconds",
+        (false, false) => "",
     };
     let (name, value) = (stem.unwrap_or(name), figure.value);
     write_head(page, name, suffix, meaning);

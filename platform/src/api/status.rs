@@ -83,7 +83,6 @@ pub(super) fn status<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '
         epoch: own.incarnation.epoch,
         refutation: own.incarnation.refutation.into(),
         state: own.state.name(),
-        joined: status.joined,
         isolated: status.isolated,
         leaving: node.is_leaving(),
         members: types::MemberCounts {
@@ -99,7 +98,6 @@ pub(super) fn status<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '
         period_ms: status.period_ms.into(),
         sealing,
         clock: clock.fields(),
-        council,
         locks: types::LockCounts { held: held.into(), waiting: waiting.into() },
         seeds: Texts(&seeds),
         uptime_ms: api.now.since(api.about.started).as_millis(),
@@ -109,7 +107,7 @@ pub(super) fn status<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '
         let types::Status { capacity, health, period_ms, seeds, .. } = &answer;
         let types::MemberCounts { alive, suspect, failed, left } = &answer.members;
         let only_if = |condition, text| if condition { text } else { "" };
-        let (incarnation, not) = (own.incarnation, only_if(!answer.joined, "not "));
+        let (incarnation, not) = (own.incarnation, only_if(!status.joined, "not "));
         let isolated = only_if(answer.isolated, ", isolated");
         let leaving = only_if(answer.leaving, ", leaving");
         let partial = only_if(answer.partial, " (partial: the cluster is larger)");
@@ -145,7 +143,14 @@ pub(super) fn status<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '
              uptime       {uptime}"
         )
     });
-    call.answer(&answer, &text)
+    call.answer(&answer, &text)?;
+    if !call.is_text {
+        let page = call.reply.page();
+        page.take_back("}\n".len());
+        page.json_fields(&types::Standing { joined: status.joined, council });
+        page.push(b"\n");
+    }
+    Ok(())
 }
 
 const fn leases(has_true_time: bool) -> &'static str {

@@ -70,60 +70,43 @@ impl Display for Leader<'_> {
     }
 }
 
-/// `GET /v1/status`
+/// `GET /v1/status`. The fields of [`Standing`] follow.
+#[derive(Serialize)]
+pub(super) struct Status<'a> {
+    pub(super) cluster: Text<'a>,
+    pub(super) name: Text<'a>,
+    pub(super) addr: Text<'a>,
+    pub(super) id: Id,
+    pub(super) version: &'a str,
+    pub(super) protocol: u64,
+    pub(super) epoch: u64,
+    pub(super) refutation: u64,
+    pub(super) state: &'a str,
+    pub(super) isolated: bool,
+    pub(super) leaving: bool,
+    pub(super) members: MemberCounts,
+    pub(super) capacity: u64,
+    pub(super) partial: bool,
+    pub(super) health: u64,
+    pub(super) digest: Text<'a>,
+    pub(super) period_ms: u64,
+    pub(super) sealing: &'a str,
+    pub(super) clock: Clock<'a>,
+    pub(super) locks: LockCounts,
+    pub(super) seeds: Texts<'a>,
+    pub(super) uptime_ms: u64,
+}
+
+/// The part of the status that commands read.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Status<'a> {
-    #[serde(skip_deserializing)]
-    pub(crate) cluster: Text<'a>,
-    #[serde(skip_deserializing)]
-    pub(crate) name: Text<'a>,
-    #[serde(skip_deserializing)]
-    pub(crate) addr: Text<'a>,
-    #[serde(skip_deserializing)]
-    pub(crate) id: Id,
-    #[serde(skip_deserializing)]
-    pub(crate) version: &'a str,
-    #[serde(skip_deserializing)]
-    pub(crate) protocol: u64,
-    #[serde(skip_deserializing)]
-    pub(crate) epoch: u64,
-    #[serde(skip_deserializing)]
-    pub(crate) refutation: u64,
-    #[serde(skip_deserializing)]
-    pub(crate) state: &'a str,
+pub(crate) struct Standing<'a> {
     pub(crate) joined: bool,
-    #[serde(skip_deserializing)]
-    pub(crate) isolated: bool,
-    #[serde(skip_deserializing)]
-    pub(crate) leaving: bool,
-    #[serde(skip_deserializing)]
-    pub(crate) members: MemberCounts,
-    #[serde(skip_deserializing)]
-    pub(crate) capacity: u64,
-    #[serde(skip_deserializing)]
-    pub(crate) partial: bool,
-    #[serde(skip_deserializing)]
-    pub(crate) health: u64,
-    #[serde(skip_deserializing)]
-    pub(crate) digest: Text<'a>,
-    #[serde(skip_deserializing)]
-    pub(crate) period_ms: u64,
-    #[serde(skip_deserializing)]
-    pub(crate) sealing: &'a str,
-    #[serde(skip_deserializing)]
-    pub(crate) clock: Clock<'a>,
     /// `None` if the cluster needs no leader.
     #[serde(borrow)]
     pub(crate) council: Option<Council<'a>>,
-    #[serde(skip_deserializing)]
-    pub(crate) locks: LockCounts,
-    #[serde(skip_deserializing)]
-    pub(crate) seeds: Texts<'a>,
-    #[serde(skip_deserializing)]
-    pub(crate) uptime_ms: u64,
 }
 
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 pub(crate) struct MemberCounts {
     pub(crate) alive: u64,
     pub(crate) suspect: u64,
@@ -131,7 +114,7 @@ pub(crate) struct MemberCounts {
     pub(crate) left: u64,
 }
 
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 pub(crate) struct LockCounts {
     pub(crate) held: u64,
     pub(crate) waiting: u64,

@@ -11,7 +11,7 @@ use super::call::{Broken, Encoded};
 use super::client::{Client, check_reader, explain, report};
 use super::options::{Options, Value};
 use super::{Failure, write};
-use crate::api::types::{Error, Leader, Status, Valid};
+use crate::api::types::{Error, Leader, Standing, Valid};
 use crate::discovery::address::{DEFAULT_PORT, parse_target};
 use crate::sys::json;
 use crate::sys::lines::{items, trim};
@@ -120,7 +120,7 @@ fn show_or_check(
 
 pub(super) fn status(options: &Options) -> Result<(), Failure> {
     show_or_check(options, format_args!("GET /v1/status"), |answer| {
-        let Status { joined, council, .. } = json::read(answer)?;
+        let Standing { joined, council } = json::read(answer)?;
         // Without a council, the cluster needs no leader.
         let Some(council) = council else { return Some(joined) };
         // An operator who restarts one voter after the other has to wait until this one can vote again.

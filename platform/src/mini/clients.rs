@@ -178,7 +178,7 @@ pub(super) fn write_leader<const N: usize>(
     page.display(&format_args!("valid        {valid}\ntoken        "));
     match token {
         0 => page.push(b"-"),
-        _ => page.number(token),
+        _ => page.display(&token),
     }
     page.push(b"\n");
 }

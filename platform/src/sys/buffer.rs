@@ -1,11 +1,11 @@
 //! Text in a buffer of fixed size.
 
-use core::fmt::{self, NumBuffer};
+use core::fmt;
 
 use serde::Serialize;
 
 /// A text that is being written. When a part does not fit, the buffer drops that part and all later ones, until
-/// [`keep`](Self::keep) or [`clear`](Self::clear) is called.
+/// `keep` is called.
 #[derive(Debug)]
 pub struct TextBuffer<'a> {
     bytes: &'a mut [u8],
@@ -17,12 +17,6 @@ impl<'a> TextBuffer<'a> {
     /// Makes an empty text in these bytes.
     pub fn new(bytes: &'a mut [u8]) -> Self {
         Self { bytes, len: 0, overfull: false }
-    }
-
-    /// Empties the buffer.
-    pub fn clear(&mut self) {
-        self.len = 0;
-        self.overfull = false;
     }
 
     /// The length of the text in bytes.
@@ -97,32 +91,10 @@ impl<'a> TextBuffer<'a> {
         self.overfull |= count.is_none();
     }
 
-    /// Appends a number in decimal.
-    #[inline(never)]
-    pub fn number(&mut self, number: u64) {
-        self.push(number.format_into(&mut NumBuffer::new()).as_bytes());
-    }
-
-    /// Appends the lowest `digits` hexadecimal digits of a number, in lower case.
-    #[inline(never)]
-    pub fn hex(&mut self, number: u64, digits: u32) {
-        for digit in (0..digits).rev() {
-            let nibble = (number >> (4 * digit)) & 15;
-            self.push(&[b"0123456789abcdef"[nibble as usize]]);
-        }
-    }
-
     /// Appends a formatted value.
     pub fn display(&mut self, value: &dyn fmt::Display) {
         // Neither the buffer nor any `Display` of midge returns an error.
         let _ = fmt::write(self, format_args!("{value}"));
-    }
-
-    /// Appends spaces.
-    pub fn spaces(&mut self, count: usize) {
-        for _ in 0..count {
-            self.push(b" ");
-        }
     }
 }
 

@@ -35,7 +35,7 @@ fn guest_can_only_read() {
         );
         assert_eq!(world.guest(HTTP, &request).status, 403, "{path}: refused with a body, too");
     }
-    assert_eq!(world.guest(HTTP, "DELETE /v1/status HTTP/1.1\r\nHost: localhost").status, 405);
+    assert_eq!(world.guest(HTTP, "DELETE /v1/status HTTP/1.1\r\nHost: localhost").status, 403);
     let status = world.app.nodes[0].status();
     assert!(!status.leaving && status.seeds.is_empty());
 }

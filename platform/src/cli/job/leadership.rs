@@ -9,7 +9,7 @@ use midge::council::REQUEST_TIMEOUT;
 use midge::{Duration, Instant};
 
 use super::asker::{Asker, INTERVAL, SHORT_INTERVAL, Trouble};
-use crate::api::types::{Config, Leader, Status, Valid};
+use crate::api::types::{Config, Leader, Standing, Valid};
 use crate::cli::call::Broken;
 use crate::programs::job::{Answer, Certificate};
 
@@ -128,7 +128,7 @@ impl Leadership {
         let next = match self.question {
             Question::CouncilAge => {
                 let known_ms =
-                    call.json::<Status<'_>>()?.council.map_or(0, |council| council.known_ms);
+                    call.json::<Standing<'_>>()?.council.map_or(0, |council| council.known_ms);
                 (self.council_known_since, self.shortest_ms) =
                     (now - Duration::from_millis(known_ms), u64::MAX);
                 Question::LeaseLength

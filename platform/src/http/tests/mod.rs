@@ -105,7 +105,7 @@ impl Fake {
             }
             ("/echo" | "/small", Verb::Post) => {
                 let page = reply.begin(StatusCode::Ok, ContentType::Json);
-                page.number(request.body.len() as u64);
+                page.display(&request.body.len());
                 page.push(b" ");
                 page.push(&request.body[..request.body.len().min(100)]);
             }
@@ -161,7 +161,7 @@ impl Fake {
             if page.len() >= PAGE_BYTES {
                 return Next::More(cursor(LIST, at));
             }
-            page.number(at);
+            page.display(&at);
             page.push(b" is a row about as long as a row in a list of members\n");
             at += 1;
         }
