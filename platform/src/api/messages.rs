@@ -98,7 +98,7 @@ pub(super) fn follow_answers<const N: usize>(
             }
             end => {
                 if let Progress::Cut(why) = end {
-                    write_error(call, None, &why);
+                    write_error(call, None, why);
                 }
                 api.messages.end_call(api.now, number);
                 return Ok(());

@@ -29,7 +29,13 @@ pub(crate) fn head(start: &str) -> String {
 /// The next page of an answer. The agent sends a page at once.
 pub(crate) fn next_page(mut stream: &UnixStream) -> String {
     let mut space = [0; 4_096];
-    let len = stream.read(&mut space).unwrap();
+    // With a time-out, a read is not restarted after a signal, such as the SIGCHLD of another test.
+    let len = loop {
+        match stream.read(&mut space) {
+            Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
+            read => break read.unwrap(),
+        }
+    };
     String::from_utf8_lossy(&space[..len]).into()
 }
 
