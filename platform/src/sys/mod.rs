@@ -21,5 +21,3 @@ pub(crate) mod signals;
 pub mod socket;
 pub(crate) mod systemd;
 pub(crate) mod text;
-#[cfg(test)]
-pub(crate) mod zeroed;

@@ -59,7 +59,7 @@ fn split<'s>(text: &str, space: &'s mut [u8; COMMAND_BYTES]) -> Result<&'s [u8],
         return Err(CommandError::Long);
     }
     let (mut len, mut count, mut open_quote, mut in_word) = (0, 0, None, false);
-    for byte in text.bytes().chain([b' ']) {
+    for byte in text.bytes().chain(*b" ") {
         let is_blank = open_quote.is_none() && byte.is_ascii_whitespace();
         match open_quote {
             None if is_blank && !in_word => {}

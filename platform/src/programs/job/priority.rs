@@ -53,7 +53,8 @@ impl Priority {
     pub(super) fn set(self) -> bool {
         // SAFETY: a `sched_param` of zeros is valid, and the system only reads it.
         unsafe {
-            let parameters = libc::sched_param { sched_priority: self.level, ..mem::zeroed() };
+            let mut parameters = mem::zeroed::<libc::sched_param>();
+            parameters.sched_priority = self.level;
             libc::pthread_setschedparam(libc::pthread_self(), self.policy, &raw const parameters)
                 == 0
                 && libc::setpriority(libc::PRIO_PROCESS, 0, self.nice) == 0
