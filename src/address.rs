@@ -78,8 +78,12 @@ impl Address {
     /// Whether a node can have this address. `0.0.0.0`, `::`, multicast addresses, the IPv4 broadcast address and port
     /// 0 are not usable. The node does not send to them, and ignores datagrams from them.
     pub fn is_usable(&self) -> bool {
-        let ip = self.ip();
-        self.port != 0 && !ip.is_unspecified() && !ip.is_multicast() && ip != Ipv4Addr::BROADCAST
+        let (v4, v6) = (self.octets_v4().map(Ipv4Addr::from), Ipv6Addr::from(self.ip));
+        let is_no_host = match v4 {
+            Some(v4) => v4.is_unspecified() || v4.is_multicast() || v4.is_broadcast(),
+            None => v6.to_bits() == 0 || v6.is_multicast(),
+        };
+        !is_no_host && self.port != 0
     }
 }
 

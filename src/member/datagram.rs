@@ -156,7 +156,7 @@ impl<const N: usize> Swim<N> {
         }
         // `unseal` or `open` has checked the length, so it fits into 16 bits.
         let bytes = received.bytes.len() as u16;
-        let token = hello.map(|hello| hello.token);
+        let token = hello.as_ref().map(|hello| hello.token);
         let seal = received.seal;
         let sender = Sender { address, source: from, bytes, ping, hello: token, seal };
         let advertised = datagram.header.advertised;

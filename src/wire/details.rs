@@ -1,7 +1,5 @@
 //! What a node says about itself: its [`Details`], alone or in a [`Hello`].
 
-use core::fmt::Write;
-
 use heapless::String;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -125,7 +123,13 @@ pub fn shortened<const MAX: usize>(name: &str) -> String<MAX, u8> {
     let mut short = String::new();
     if short.push_str(name).is_err() {
         let front = name.get(..name.floor_char_boundary(MAX - "~01234567".len()));
-        let _ = write!(short, "{}~{:08x}", front.unwrap_or_default(), crc_32c(name.as_bytes()));
+        let _ = short.push_str(front.unwrap_or_default());
+        let _ = short.push('~');
+        // `write!` would add 1.4 kB to firmware.
+        let crc = crc_32c(name.as_bytes());
+        for digit in (0..8).rev() {
+            let _ = short.push(char::from_digit(crc >> (4 * digit) & 15, 16).unwrap_or_default());
+        }
     }
     short
 }
