@@ -38,8 +38,8 @@ fn keys_in(text: &str) -> Option<Vec<Fingerprint>> {
     let mut keys = Vec::new();
     for line in text.split(['\n', '\r']) {
         let line = line.split('#').next().unwrap_or_default().trim();
-        if !line.is_empty() {
-            let key = fingerprint(key_in(line)?);
+        for word in line.split(',').filter(|_| !line.is_empty()) {
+            let key = fingerprint(key_in(word.trim())?);
             if !keys.contains(&key) {
                 keys.push(key);
             }
