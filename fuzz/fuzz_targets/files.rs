@@ -9,7 +9,7 @@
 use libfuzzer_sys::fuzz_target;
 use midge::Address;
 use midge_agent::discovery::address::{Target, parse_ip};
-use midge_agent::discovery::dns::{Addresses, hosts};
+use midge_agent::discovery::dns::config::find_host;
 use midge_agent::discovery::seeds::{Seeds, Source};
 
 const SEED: Address = Address::v4([192, 0, 2, 1], 6434);
@@ -28,7 +28,6 @@ fn read_list(text: &[u8]) {
     assert_eq!(sorted(&seeds), found);
     seeds.set_lines(Source::File, text);
     assert_eq!(sorted(&seeds), found);
-    // If the seeds from the file leave no room, this seed from an option replaces one of them.
     seeds.add(Source::Options, Target::Address(SEED)).expect("a seed from an option fits");
     seeds.set_lines(Source::File, b"");
     assert_eq!(sorted(&seeds), [SEED.to_string()]);
@@ -41,8 +40,8 @@ fn sorted(seeds: &Seeds) -> Vec<String> {
 }
 
 fn read_hosts(text: &[u8]) {
-    let mut found = Addresses::new();
-    hosts::find(text, HOST, &mut found);
+    let mut found = Vec::new();
+    find_host(text, HOST, &mut |address| found.push(address));
     let mut expected = Vec::new();
     for line in lines(text) {
         let mut words = line.split(is_blank).filter(|word| !word.is_empty());
@@ -51,7 +50,6 @@ fn read_hosts(text: &[u8]) {
             expected.extend(address);
         }
     }
-    expected.truncate(found.capacity());
     assert_eq!(found[..], expected[..]);
 }
 
@@ -59,19 +57,12 @@ fn is_blank(c: char) -> bool {
     c.is_whitespace() || c == '\u{200b}' || c == '\u{feff}'
 }
 
-/// Splits a text in UTF-8 or UTF-16 into lines, and removes their comments. Lines that the agent cannot read become
-/// empty:
-///
-/// - lines that are not valid UTF-8,
-/// - UTF-16 lines that have more than 1,024 bytes after the conversion to UTF-8.
+/// Splits a text in UTF-8 or UTF-16 into lines, and removes their comments. A line of invalid UTF-8 becomes empty.
 fn lines(text: &[u8]) -> Vec<String> {
     let (text, order) = match text {
         [0xef, 0xbb, 0xbf, rest @ ..] => (rest, None),
         [0xff, 0xfe, rest @ ..] => (rest, Some(u16::from_le_bytes as fn([u8; 2]) -> u16)),
         [0xfe, 0xff, rest @ ..] => (rest, Some(u16::from_be_bytes as _)),
-        // In UTF-16, an ASCII character has one byte that is 0. So this text is UTF-16 without a byte order mark.
-        [1..=255, 0, ..] => (text, Some(u16::from_le_bytes as _)),
-        [0, 1..=255, ..] => (text, Some(u16::from_be_bytes as _)),
         _ => (text, None),
     };
     let Some(order) = order else {
@@ -85,6 +76,5 @@ fn lines(text: &[u8]) -> Vec<String> {
         char::decode_utf16(line.iter().copied()).map(|c| c.unwrap_or('?')).collect()
     };
     let lines = units.split(|unit| [10, 13].contains(unit)).map(to_text);
-    let lines = lines.map(|line| line.split('#').next().unwrap_or_default().to_string());
-    lines.map(|line| if line.len() > 1_024 { String::new() } else { line }).collect()
+    lines.map(|line| line.split('#').next().unwrap_or_default().to_string()).collect()
 }

@@ -1,11 +1,9 @@
 //! What a node says about itself: its [`Details`], alone or in a [`Hello`].
 
-use core::fmt::Write;
-
 use heapless::String;
 use serde::{Deserialize, Serialize, Serializer};
 
-use super::body::{serialize_rest, take};
+use super::body::take;
 use super::fields::{Token, if_present};
 use super::{Builder, crc_32c, fixed, kind};
 use crate::limits::{PROTOCOLS, SHORT_NAME_BYTES, SHORT_TAGS_BYTES};
@@ -51,7 +49,7 @@ fn later<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error>
     if serializer.is_human_readable() {
         return Some(bytes.len()).filter(|len| *len > 0).serialize(serializer);
     }
-    serialize_rest(bytes, serializer)
+    crate::bytes::serialize(bytes, serializer)
 }
 
 impl<'a> Details<'a> {
@@ -125,7 +123,13 @@ pub fn shortened<const MAX: usize>(name: &str) -> String<MAX, u8> {
     let mut short = String::new();
     if short.push_str(name).is_err() {
         let front = name.get(..name.floor_char_boundary(MAX - "~01234567".len()));
-        let _ = write!(short, "{}~{:08x}", front.unwrap_or_default(), crc_32c(name.as_bytes()));
+        let _ = short.push_str(front.unwrap_or_default());
+        let _ = short.push('~');
+        // `write!` would add 1.4 kB to firmware.
+        let crc = crc_32c(name.as_bytes());
+        for digit in (0..8).rev() {
+            let _ = short.push(char::from_digit(crc >> (4 * digit) & 15, 16).unwrap_or_default());
+        }
     }
     short
 }

@@ -5,9 +5,10 @@ use midge::{Duration, Instant};
 
 use super::socket::{self, ApiListener, NoApi};
 use super::{About, Api, Counters, VotingStatus};
-use crate::http::{BindError, Buffers, SLOTS, Server, Topic};
+use crate::http::{Buffers, SLOTS, Server, Topic};
 use crate::runtime::{API, Bootstrap, CAPACITY, Driver, Services, StartError};
 use crate::sys::arena::allocations;
+use crate::sys::bind::BindError;
 use crate::sys::logger::{dropped, say};
 use crate::sys::os;
 use crate::sys::poll::{Event, Poll};
@@ -138,6 +139,11 @@ impl<'m> ApiServer<'m> {
         self.log_refusals(now);
     }
 
+    /// Takes the place of [`run`](Self::run) in a program without clients, which then contains no endpoints.
+    pub(crate) fn skip(&mut self, _: &mut Driver<'_>, _: &mut Services<'_>) {
+        self.has_work = false;
+    }
+
     /// Calls `work` with the API as it is now.
     pub(crate) fn with_api(
         &mut self,
@@ -162,7 +168,7 @@ impl<'m> ApiServer<'m> {
             || voting.awaits_replacement;
         let mut api = Api {
             node: driver.node,
-            seeds: services.joining.seeds,
+            seeds: services.discovery.seeds,
             locks: services.locks,
             messages: services.messages,
             keys: &mut services.keys,

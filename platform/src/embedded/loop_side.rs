@@ -13,10 +13,10 @@ use super::loop_messages::{Listening, follow_calls, send_reactions};
 use super::member::{Event, Member};
 use super::shared::{Certainty, Ending, LockState, Shared, State};
 use crate::api::Api;
-use crate::api::events::{EventRecord, Events, Kind};
 use crate::api::server::ApiServer;
 use crate::clock::monotonic::now_and_slept;
-use crate::runtime::{CAPACITY, Door, Driver, NAMES, PROGRAM, Services, StartError};
+use crate::runtime::{CAPACITY, Door, Driver, PROGRAM, Services, StartError};
+use crate::services::events::{EventRecord, Events, Kind};
 use crate::services::locks::{Locks, Progress, Ticket, Wanted};
 use crate::services::messages::Messages;
 use crate::services::refusal::{self, Cause};
@@ -286,9 +286,13 @@ impl LoopSide {
     }
 }
 
+/// Gives the clients of the API a turn.
+pub(super) type Serve = fn(&mut ApiServer<'_>, &mut Driver<'_>, &mut Services<'_>);
+
 pub(super) struct Library<'s> {
     pub(super) services: Services<'s>,
     pub(super) api: ApiServer<'s>,
+    pub(super) serve: Serve,
     pub(super) side: LoopSide,
 }
 
@@ -304,18 +308,17 @@ impl Door for Library<'_> {
 
     fn handle_event(&mut self, event: &poll::Event) {
         match event.token() {
-            NAMES => self.services.joining.lookup.handle_event(),
             PROGRAM => self.side.due = Instant::ZERO,
             _ => self.api.handle_event(event),
         }
     }
 
     fn run(&mut self, driver: &mut Driver<'_>) -> Result<(), StartError> {
-        let Self { services, api, side } = self;
+        let Self { services, api, serve, side } = self;
         services.run(driver)?;
         let now = os::now();
         let is_due = side.due.min(api.poll_timeout()) <= now;
-        api.run(driver, services);
+        serve(api, driver, services);
         if is_due {
             api.with_api(driver, services, &mut |api, _, _| side.serve(api));
             if let Some(ending) = side.shared.lock().ending

@@ -7,7 +7,6 @@ use std::thread::Builder as Thread;
 
 use memmap2::MmapMut;
 use nix::errno::Errno;
-use nix::libc;
 use nix::sys::signal::{SigSet, Signal};
 
 use super::builder::Given;
@@ -71,7 +70,7 @@ impl Drop for End {
 fn run(given: &Given, mut pages: Pages, shared: &Arc<Shared>) -> Result<(), StartError> {
     leave_signals_to_the_program();
     let Memory { node, tables, buffers, .. } = pages.memory();
-    let settings = given.apply(&mut tables.seeds)?;
+    let settings = given.apply(&mut tables.discovery.seeds)?;
     let mut driver = Driver::open(&settings, node, start_helper, false)?;
     let added = driver.poll.add(shared.waker(), PROGRAM, Interest::Read);
     added.map_err(|error| runtime::StartError::System("start the loop", error))?;
@@ -79,7 +78,8 @@ fn run(given: &Given, mut pages: Pages, shared: &Arc<Shared>) -> Result<(), Star
     let api = ApiServer::new(&driver, buffers)?;
     services.log_start(&driver, api.path);
     let side = LoopSide::new(Arc::clone(shared), given.claim_store.clone());
-    driver.run(&mut Library { services, api, side })?;
+    let serve = given.serve.unwrap_or(|api, driver, services| api.skip(driver, services));
+    driver.run(&mut Library { services, api, serve, side })?;
     shared.lock().has_left = driver.node.has_left();
     Ok(())
 }
@@ -135,8 +135,8 @@ impl Drop for Pages {
     }
 }
 
-/// Starts a thread for work that may block. Returns 0, because a thread has no process id.
-pub(super) fn start_helper(work: &Work<'_>, socket: Socket) -> Result<libc::pid_t, Errno> {
+/// Starts a thread for work that may block.
+pub(super) fn start_helper(work: &Work<'_>, socket: Socket) -> Result<(), Errno> {
     let Work { run, kind, directory, input } = *work;
     let directory = directory.map(|directory| directory.try_clone_to_owned());
     let directory = directory.transpose().map_err(errno)?;
@@ -146,5 +146,5 @@ pub(super) fn start_helper(work: &Work<'_>, socket: Socket) -> Result<libc::pid_
         let directory = directory.as_ref().map(AsFd::as_fd);
         Work { run, kind, directory, input: &input }.run(&socket);
     });
-    spawned.map(|_| 0).map_err(errno)
+    spawned.map(drop).map_err(errno)
 }

@@ -7,7 +7,11 @@ use midge::config::validate_cluster;
 use midge::limits::TAGS_BYTES;
 use nix::sys::utsname::uname;
 
-use super::{Seeds, fail, print};
+use heapless::Vec;
+use midge::Address;
+use midge::limits::SEEDS;
+
+use super::{fail, print};
 use crate::discovery::address::{DEFAULT_PORT, parse_address};
 use crate::programs::child::CommandLine;
 use crate::runtime::{Bootstrap, Job, Settings};
@@ -16,7 +20,7 @@ use crate::sys::lines::{items, trim};
 use crate::sys::logger::find_level;
 use crate::sys::os::Strings;
 use crate::sys::socket::{CPath, SocketPaths};
-use crate::sys::text::{cut, parse_number, parts, same_word};
+use crate::sys::text::parse_number;
 
 const HELP: &str = "\
 midge-mini takes part in a cluster of midge agents: it votes, and it may lead.
@@ -52,7 +56,7 @@ const NO_ADDRESS: &str = "no IP address, such as 10.0.0.7, 10.0.0.7:7000 or [fd0
 
 pub(super) struct Options {
     pub(super) settings: Settings,
-    pub(super) seeds: Seeds,
+    pub(super) seeds: Vec<Address, SEEDS>,
     pub(super) api: &'static str,
     /// The command is `midge-mini status`.
     pub(super) is_status_command: bool,
@@ -63,14 +67,15 @@ impl Options {
     pub(super) fn read(mut arguments: Strings, environment: Strings) -> Self {
         let mut options = Self {
             settings: Settings::new("default", None, environment),
-            seeds: Seeds::new(),
+            seeds: Vec::new(),
             api: "/run/midge-mini.sock",
             is_status_command: false,
         };
         while let Some(argument) = arguments.next() {
             let argument = argument.to_str().unwrap_or("?");
-            let (name, value) =
-                cut(argument, b'=').map_or((argument, None), |(name, value)| (name, Some(value)));
+            let (name, value) = argument
+                .split_once('=')
+                .map_or((argument, None), |(name, value)| (name, Some(value)));
             match name {
                 "status" => options.is_status_command = true,
                 "--bootstrap" if value.is_none() => {
@@ -107,12 +112,12 @@ impl Options {
             let system = uname().ok();
             let host = system.as_ref().and_then(|it| it.nodename().to_str()).unwrap_or_default();
             // If the host name is too long, the name stays empty. A node without a valid name does not start.
-            let _ = member.name.push_str(cut(host, b'.').map_or(host, |(name, _)| name));
+            let _ = member.name.push_str(host.split_once('.').map_or(host, |(name, _)| name));
         }
         // This tag says that `midge-mini` grants no locks. A leader that transfers its leadership prefers voters
         // without the tag.
         const NO_LOCKS: &str = "locks=no";
-        if !parts(&member.tags, b',').any(|tag| tag == NO_LOCKS) {
+        if !member.tags.split(',').any(|tag| tag == NO_LOCKS) {
             add_tag(&mut member.tags, NO_LOCKS);
         }
         if let Err(why) = options.settings.decline_vote_without_disk() {
@@ -159,7 +164,7 @@ impl Options {
             }
             "--key-file" => settings.keys.file = Some(value),
             "--seal" => {
-                let is_it = |(name, _): &(&str, _)| same_word(name.as_bytes(), value.as_bytes());
+                let is_it = |(name, _): &(&str, _)| name.eq_ignore_ascii_case(value);
                 settings.keys.sealing =
                     SEAL_CHOICES.into_iter().find(is_it).ok_or(NO_SEAL_CHOICE)?.1;
             }

@@ -8,12 +8,12 @@ use midge::{Address, Duration};
 
 use crate::clock::SEGMENT_PATHS;
 use crate::discovery::address::Target;
-use crate::discovery::dns::config::SERVERS;
+use crate::discovery::dns::Servers;
 use crate::discovery::networks::Networks;
-use crate::http::Access;
 use crate::programs::child::CommandLine;
 use crate::services::keys::KeySettings;
 use crate::services::tags::changed_tags;
+use crate::sys::bind::Access;
 use crate::sys::os::Strings;
 use crate::sys::socket::SocketPaths;
 
@@ -50,7 +50,7 @@ pub(crate) struct NetworkSettings {
     pub(crate) advertise: Option<Address>,
     /// The networks that datagrams are accepted from; an empty list means all networks.
     pub(crate) allowed: Networks,
-    pub(crate) dns: Vec<Address, SERVERS>,
+    pub(crate) dns: Servers,
 }
 
 pub(crate) struct CouncilSettings {

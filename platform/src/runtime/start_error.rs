@@ -5,9 +5,9 @@ use core::fmt;
 use midge::ConfigError;
 use nix::errno::Errno;
 
-use crate::discovery::advertise::NoChoice;
+use crate::discovery::NoAddress;
 use crate::runtime::udp::BindError;
-use crate::services::keys::file::KeyFileError;
+use crate::services::keys::file::{KeyFileError, Trouble};
 use crate::state::state_dir::Unusable;
 use crate::sys::os::{self, Reason};
 
@@ -17,7 +17,7 @@ pub(crate) enum StartError {
     System(&'static str, Errno),
     Bind(BindError),
     /// There is no address at which other nodes reach this one.
-    Address(NoChoice),
+    Address(NoAddress),
     /// The path of the state directory, and why it cannot be used.
     StateDir(&'static str, Unusable),
     /// The path of the key file, and why it cannot be used.
@@ -32,10 +32,7 @@ impl fmt::Display for StartError {
             Self::Bind(error) => error.fmt(f),
             Self::Address(error) => error.fmt(f),
             Self::StateDir(path, error) => write!(f, "--state-dir: {path}: {error}"),
-            Self::Keys(path, error) => {
-                write!(f, "--key-file: {path}: ")?;
-                error.write(f, path)
-            }
+            Self::Keys(path, error) => write!(f, "--key-file: {path}: {}", Trouble(path, *error)),
             Self::Config(error) => error.fmt(f),
         }
     }

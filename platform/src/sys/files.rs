@@ -1,18 +1,17 @@
 //! Opens, locks, reads and replaces small files.
 
 use std::ffi::CStr;
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
 use nix::errno::Errno;
-use nix::fcntl::{FlockArg, OFlag, open, openat, renameat};
+use nix::fcntl::{
+    AT_FDCWD, FlockArg, OFlag, OpenHow, ResolveFlag, open, openat, openat2, renameat,
+};
 use nix::libc;
-use nix::sys::stat::{Mode, fstat, lstat};
+use nix::sys::stat::Mode;
 use nix::unistd::{Whence, fsync, lseek, read};
 
 use crate::sys::os::write_all;
-
-/// The space for `/etc/hosts` or `/etc/resolv.conf`, in bytes.
-pub(crate) const FILE_BYTES: usize = 65_536;
 
 /// Reads a file, or as many whole lines as fit.
 ///
@@ -26,28 +25,28 @@ pub(crate) fn read_file<'a>(path: &str, space: &'a mut [u8]) -> Result<&'a [u8],
     read_all(file, space)
 }
 
-/// Reads a file of any length, and shows it to `see` in pieces of whole lines. Each line must end with a line feed.
-///
-/// # Errors
-/// Those of open(2) and read(2); `EOVERFLOW` for a line that does not fit into `space`.
-pub(crate) fn read_in_pieces(
-    path: &str,
-    space: &mut [u8],
-    see: &mut dyn FnMut(&[u8]),
-) -> Result<(), Errno> {
-    let file = open_file(path)?;
-    let mut kept = 0;
-    loop {
-        let len = kept + read_bytes(&file, &mut space[kept..])?;
-        if len < space.len() {
-            see(&space[..len]);
-            return Ok(());
-        }
-        let end = space.iter().rposition(|byte| *byte == b'\n').ok_or(Errno::EOVERFLOW)? + 1;
-        see(&space[..end]);
-        space.copy_within(end.., 0);
-        kept = len - end;
-    }
+/// A value that changes when a file changes or is replaced. It comes from the caches of the system, so this function
+/// never waits for a disk. `None` if they cannot tell.
+pub(crate) fn cached_stamp(path: &str) -> Option<[u64; 4]> {
+    /// `libc` has neither `AT_STATX_DONT_SYNC` nor `struct statx` for musl.
+    const DONT_SYNC: libc::c_int = 0x4000;
+    let cached = ResolveFlag::from_bits_retain(libc::RESOLVE_CACHED);
+    let how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_CLOEXEC).resolve(cached);
+    let file = openat2(AT_FDCWD, path, how).ok()?;
+    let (flags, mut words) = (libc::AT_EMPTY_PATH | DONT_SYNC, [0_u64; 32]);
+    // SAFETY: the system writes a `struct statx`, which has 256 bytes. The mask asks for the fields of stat(2).
+    let result = unsafe {
+        libc::syscall(
+            libc::SYS_statx,
+            file.as_raw_fd(),
+            c"".as_ptr(),
+            flags,
+            0x7ff,
+            words.as_mut_ptr(),
+        )
+    };
+    // The inode, the size, and the time of the last change.
+    (result == 0).then(|| [words[4], words[5], words[12], words[13]])
 }
 
 /// Opens a file for reading. If the file is a pipe, this function does not wait for a writer.
@@ -132,60 +131,6 @@ pub(crate) fn lock(file: &OwnedFd) -> Result<(), Errno> {
     nix::fcntl::flock(file.as_raw_fd(), FlockArg::LockExclusiveNonblock)
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileId {
-    pub(crate) device: u64,
-    pub(crate) inode: u64,
-}
-
-/// The metadata of a file.
-pub(crate) struct Metadata {
-    /// Such as `S_IFREG`.
-    pub(crate) kind: u32,
-    /// Such as `0o644`.
-    pub(crate) permissions: u32,
-    /// The user id of the owner.
-    pub(crate) owner: u32,
-    pub(crate) bytes: u64,
-    pub(crate) id: FileId,
-    /// No directory has the file any more. Only a descriptor or a mount keeps it.
-    pub(crate) is_removed: bool,
-}
-
-/// Reads the metadata of the file at `path`, or of the open file `fd` if `path` is empty. Follows no symbolic link.
-///
-/// # Errors
-/// Those of statx(2).
-pub(crate) fn read_metadata(fd: RawFd, path: &CStr) -> Result<Metadata, Errno> {
-    // SAFETY: the callers have an open file, or give `AT_FDCWD`.
-    let fd = unsafe { BorrowedFd::borrow_raw(fd) };
-    let file = if path.is_empty() { fstat(fd) } else { lstat(path) }?;
-    Ok(Metadata {
-        kind: file.st_mode & libc::S_IFMT,
-        permissions: file.st_mode & 0o777,
-        owner: file.st_uid,
-        bytes: file.st_size as u64,
-        id: FileId { device: file.st_dev, inode: file.st_ino },
-        is_removed: file.st_nlink == 0,
-    })
-}
-
-/// The length of the longest path, in bytes, including the null byte at its end.
-pub(crate) const PATH_BYTES: usize = 1_024;
-
-/// The path as a C string. All bytes of `space` have to be zero.
-///
-/// # Errors
-/// The path is too long, or has a null byte.
-pub(crate) fn c_path<'a>(path: &str, space: &'a mut [u8; PATH_BYTES]) -> Result<&'a CStr, Errno> {
-    if path.contains('\0') {
-        return Err(Errno::EINVAL);
-    }
-    let start = space.get_mut(..path.len()).ok_or(Errno::ENAMETOOLONG)?;
-    start.copy_from_slice(path.as_bytes());
-    CStr::from_bytes_until_nul(space).map_err(|_| Errno::ENAMETOOLONG)
-}
-
 /// The FNV-1a hash. It detects accidental changes, but no attack.
 pub(crate) fn checksum(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |sum, byte| {
@@ -198,9 +143,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn path_with_a_null_byte_is_refused() {
-        assert_eq!(c_path("a\0b", &mut [0; PATH_BYTES]), Err(Errno::EINVAL));
-        assert_eq!(c_path("a", &mut [0; PATH_BYTES]), Ok(c"a"));
+    fn stamp_changes_when_a_file_is_written_or_replaced() {
+        let path = format!("{}/midge-stamp-{}", std::env::temp_dir().display(), std::process::id());
+        let new = format!("{path}.new");
+        assert_eq!(cached_stamp(&path), None);
+        std::fs::write(&path, "a").unwrap();
+        let first = cached_stamp(&path);
+        assert!(first.is_some() && first == cached_stamp(&path));
+        std::fs::write(&path, "ab").unwrap();
+        let second = cached_stamp(&path);
+        std::fs::write(&new, "ab").unwrap();
+        std::fs::rename(&new, &path).unwrap();
+        assert!(first != second && second != cached_stamp(&path));
+        std::fs::remove_file(path).unwrap();
     }
 
     #[test]
@@ -208,19 +163,6 @@ mod tests {
         // These sums are from the test suite of the authors of FNV.
         assert_eq!(checksum(b""), 0xcbf2_9ce4_8422_2325);
         assert_eq!(checksum(b"foobar"), 0x8594_4171_f739_67e8);
-    }
-
-    #[test]
-    fn pieces_of_a_file_have_whole_lines_and_lose_nothing() {
-        let path = "/proc/self/limits";
-        let mut text = Vec::new();
-        let mut see = |piece: &[u8]| {
-            assert!(piece.last().is_none_or(|byte| *byte == b'\n'), "{piece:?}");
-            text.extend_from_slice(piece);
-        };
-        assert_eq!(read_in_pieces(path, &mut [0; 200], &mut see), Ok(()));
-        assert_eq!(text, std::fs::read(path).unwrap());
-        assert_eq!(read_in_pieces(path, &mut [0; 8], &mut |_| {}), Err(Errno::EOVERFLOW));
     }
 
     #[test]

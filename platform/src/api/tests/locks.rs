@@ -182,20 +182,16 @@ fn request_that_waits_ends_with_503_when_the_agent_leaves() {
     assert_eq!((answer.status, &json(&answer)["code"]), (503, &"not_ready".into()));
 }
 
-/// If the leader answers many requests in one datagram, these answers do not name the holder.
 #[test]
 fn each_of_many_waiting_clients_learns_that_the_lock_is_held() {
     let mut world = founded(2, 1);
     world.acquire_on_second_node("a", 1);
     let clients: Vec<_> = (0..20).map(|_| world.send_request("PUT /v1/locks/a?wait=3")).collect();
-    let mut unnamed = 0;
     for mut client in clients {
         let answer = json(&world.answer_within(&mut client, 4_000).expect("an answer"));
         let error = answer["error"].as_str().unwrap();
-        assert!(error.starts_with("the lock is held") && answer["code"] == "held", "{answer}");
-        unnamed += usize::from(error == "the lock is held");
+        assert!(error.starts_with("the lock is held by ") && answer["code"] == "held", "{answer}");
     }
-    assert!(unnamed > 0);
 }
 
 #[test]
@@ -345,7 +341,7 @@ fn long_overview_comes_in_pages() {
 
 /// The names of the lock and of the second node consist of quotes, which take twice the space in JSON.
 #[test]
-fn lock_that_does_not_fit_into_a_page_is_listed_without_the_names_of_its_nodes() {
+fn lock_that_is_longer_than_a_page_is_listed_whole() {
     let quotes = "\"".repeat(64);
     let mut cluster = started(2);
     let config = Config { id: id(1), epoch: 0, ..Config::new(&quotes[1..], address(1)) };
@@ -358,11 +354,13 @@ fn lock_that_does_not_fit_into_a_page_is_listed_without_the_names_of_its_nodes()
     world.take("last");
     let (_, answer) = world.request("GET /v1/locks");
     let lock = &answer["locks"][0];
-    assert_eq!((&lock["name"], &lock["held"]), (&quotes.into(), &10.into()));
+    assert_eq!((&lock["name"], &lock["held"]), (&quotes.as_str().into(), &10.into()));
     for list in ["holders", "waiting"] {
         let nodes = lock[list].as_array().unwrap();
         assert_eq!(nodes.len(), 10, "{lock}");
-        assert!(nodes.iter().all(|it| it["address"] == "10.0.0.2:6434" && it["name"] == ""));
+        assert!(
+            nodes.iter().all(|it| it["address"] == "10.0.0.2:6434" && it["name"] == quotes[1..])
+        );
     }
     assert_eq!(answer["locks"][1]["holders"][0]["name"], "node-0");
 }

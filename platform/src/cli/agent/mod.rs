@@ -18,7 +18,6 @@ use crate::runtime::{Bootstrap, CouncilSettings, Settings};
 use crate::services::keys::{KEY_VARIABLE, KeyWords};
 use crate::sys::lines::items;
 use crate::sys::logger;
-use crate::sys::text::cut;
 pub(crate) use error::{OptionError, Wrong};
 pub(crate) use options::OPTIONS;
 
@@ -27,15 +26,9 @@ const KEY_WORDS: KeyWords =
 
 pub(super) fn run(options: &Options) -> Result<(), Failure> {
     let memory = Memory::take_static().ok_or(Failure::Failed)?;
-    let settings = read_settings(options, &mut memory.tables.seeds)?;
+    let settings = read_settings(options, &mut memory.tables.discovery.seeds)?;
     logger::init(settings.log);
-    match process::run(&settings, memory) {
-        Ok(false) => Ok(()),
-        Ok(true) => Err(Failure::failed(format_args!(
-            "interrupted; the other nodes may see this one as failed"
-        ))),
-        Err(error) => Err(Failure::failed(format_args!("{error}"))),
-    }
+    process::run(&settings, memory)
 }
 
 /// This function is not inlined, so that its part of the stack is free again when the driver runs.
@@ -149,7 +142,7 @@ fn take_host_name(place: &mut heapless::String<NAME_BYTES>) -> Result<(), Option
 
 /// A host name up to its first dot. If this part is too long for midge, a checksum replaces its end.
 fn node_name(host: &str) -> heapless::String<NAME_BYTES, u8> {
-    shortened(cut(host, b'.').map_or(host, |(name, _)| name))
+    shortened(host.split_once('.').map_or(host, |(name, _)| name))
 }
 
 #[cfg(test)]

@@ -11,6 +11,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use nix::fcntl::{Flock, FlockArg};
 
 use super::*;
+use crate::sys::bind::{self, Access, BindError, UnixSocket};
+use crate::sys::socket::Socket;
+
+impl Listener for UnixSocket {
+    fn accept(&self) -> Result<Socket, Errno> {
+        self.accept()
+    }
+}
 
 /// A new directory, which is removed at the end of the test.
 struct Scratch(PathBuf);
@@ -38,7 +46,7 @@ impl Drop for Scratch {
 
 fn bind_unix(path: &Path, mode: u32) -> Result<UnixSocket, BindError> {
     let path = CString::new(path.as_os_str().as_bytes()).unwrap();
-    super::bind_unix(&path, Access { mode, group: None })
+    bind::bind_unix(&path, Access { mode, group: None })
 }
 
 #[test]
@@ -80,7 +88,7 @@ fn server_answers_over_a_unix_socket() {
         clients.push(client);
         loop {
             poll.wait(&mut events, Some(Duration::ZERO)).unwrap();
-            events.iter().for_each(|event| server.handle_event(&event));
+            events.iter().for_each(|event| server.handle_event(event));
             if !server.run(Instant::ZERO, &poll, &mut app) && events.is_empty() {
                 break;
             }
