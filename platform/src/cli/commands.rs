@@ -29,6 +29,13 @@ const START_DELAY: Opt = option!(
     "give a busy node this long to end its CMD; default 0, but more under a CPU limit"
 );
 
+const HEALTH: Group = group(&[
+    option!("health-cmd CMD", "run the job only while this check passes; no shell"),
+    option!("health-interval TIME", "how often the check runs; default 1s"),
+    option!("health-timeout TIME", "a longer check fails; default 2s"),
+    option!("health-start-period TIME", "the check tests the job, which has TIME to pass it"),
+]);
+
 const fn group(options: &'static [Opt]) -> Group {
     Group { options, topic: None }
 }
@@ -113,6 +120,7 @@ pub(super) static COMMANDS: [Command; 26] = [
                 option!("quiet", "do not say that another node leads").letter(b'q'),
                 START_DELAY,
             ]),
+            HEALTH,
             ASK,
         ],
         operands: Operands::ZERO.and_program(),
@@ -130,8 +138,10 @@ pub(super) static COMMANDS: [Command; 26] = [
             group(&[
                 option!("slots N", "let N programs hold the lock at once; default 1"),
                 WAIT,
+                option!("again", "after midge has ended CMD, wait for the lock again"),
                 START_DELAY,
             ]),
+            HEALTH,
             ASK,
         ],
         operands: Operands::ONE.and_program(),

@@ -79,6 +79,20 @@ impl AgentLease {
         self.main.next = self.main.next.min(at);
     }
 
+    /// Stops asking for the lease, and gives it back. The next [`poll`](Lease::poll) asks anew.
+    pub(super) fn withdraw(&mut self) {
+        self.hide_job();
+        self.release();
+        self.forget();
+    }
+
+    /// The user waits for the lease until this instant.
+    pub(super) const fn set_deadline(&mut self, deadline: Instant) {
+        if let Source::Lock(lock) = &mut self.source {
+            lock.deadline = deadline;
+        }
+    }
+
     /// The command must not start before this instant, even after [`Answer::Held`].
     pub(super) fn earliest_start(&self) -> Instant {
         match &self.source {
@@ -199,7 +213,7 @@ impl Lease for AgentLease {
         tag.next
     }
 
-    fn enter_guard(&mut self) {
+    fn hide_job(&mut self) {
         self.tag.call.close();
     }
 

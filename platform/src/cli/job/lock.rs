@@ -29,7 +29,7 @@ pub(super) struct Lock {
     name: Encoded<'static>,
     slots: Encoded<'static>,
     /// When the user stops waiting for the lock.
-    deadline: Instant,
+    pub(super) deadline: Instant,
     /// By this id, the agent recognises a repeated request for the lock.
     request_id: u64,
     /// The fencing token; 0 until the lock is granted.
@@ -54,7 +54,7 @@ impl Lock {
 
     /// The next request asks for the lock anew.
     pub(super) fn forget(&mut self) {
-        (self.token, self.request_id) = (0, os::random_or_time());
+        (self.token, self.request_id, self.is_waiting) = (0, os::random_or_time(), false);
     }
 
     pub(super) fn ask(&self, asker: &mut Asker, now: Instant) -> Result<(), Broken> {

@@ -4,6 +4,7 @@
 //! agent, with the questions of [`leadership`] or of [`lock`]. [`crate::programs::job`] ends the command in time.
 
 mod asker;
+mod health;
 mod leadership;
 mod lease;
 mod lock;
@@ -23,7 +24,7 @@ use super::connection::{TIMEOUT, find_agent};
 use super::options::Options;
 use crate::programs::child::reap_inherited;
 use crate::programs::job::{
-    Answer, Certificate, Command, InputPosition, Lease, Loss, Outcome, Wish, Wrapper,
+    Answer, Certificate, Command, InputPosition, Lease, Loss, Outcome, State, Wish, Wrapper,
     default_start_delay, wait,
 };
 use crate::sys::logger::{self, complain};
@@ -53,6 +54,8 @@ struct Job {
     timeout: Option<Duration>,
     delay: Option<Duration>,
     is_quiet: bool,
+    /// After midge has ended the command, it waits for the lease again.
+    runs_again: bool,
     /// When the time of `--wait` is over.
     deadline: Instant,
     /// The newest fencing token, and when the command may start with it.
@@ -63,7 +66,7 @@ struct Job {
 }
 
 /// If the command ends by itself, this process ends with the same status. If the lease is lost, `midge lead` waits for
-/// it again, and `midge lock` fails.
+/// it again, and `midge lock` does so only with `--again`.
 pub(super) fn run(options: &Options) -> Result<(), Failure> {
     let (timeout, delay) = (options.time("wait")?, options.time("start-delay")?);
     if { options.program }.next().is_none() {
@@ -73,10 +76,15 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
         Command { words: options.program, environment: options.environment, variables: &[] };
     // Report a missing command now: this node may get the lease much later.
     command.exit_if_unusable();
+    let mut check = health::read_options(options)?;
     let (_, path) = find_agent(options)?;
+    if let Some(check) = &mut check {
+        check.program.variables =
+            variable(format_args!("MIDGE_API={path}\0")).as_bytes().to_vec().leak();
+    }
     // A reader of stderr that stalls must not keep midge from starting the command, or from handling signals.
     logger::never_wait();
-    let wrapper = Wrapper::new().map_err(|error| cannot_run(&command, error))?;
+    let wrapper = Wrapper::new(check).map_err(|error| cannot_run(&command, error))?;
     let (lock, deadline) = (options.operands.first().copied(), deadline_after(timeout));
     let slots = options.last("slots").map_or("1", |value| value.text);
     let source = match lock {
@@ -91,6 +99,7 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
         timeout,
         delay,
         is_quiet: lock.is_some() || options.has("quiet"),
+        runs_again: (lock.is_none() || options.has("again")) && timeout != Some(Duration::ZERO),
         deadline,
         token: None,
         start_at: Instant::ZERO,
@@ -107,7 +116,8 @@ impl Job {
     fn run(&mut self) -> Result<(), Failure> {
         let mut first_position = None;
         loop {
-            let held = self.wait_for_start()?;
+            self.wait_for_health()?;
+            let Some(held) = self.wait_for_start()? else { continue };
             first_position.get_or_insert_with(InputPosition::now).restore();
             let (outcome, wish) = self.run_once(held)?;
             let loss = match outcome {
@@ -120,10 +130,10 @@ impl Job {
             if has_started {
                 self.report_loss(loss);
                 (self.has_run, self.deadline) = (true, deadline_after(self.timeout));
+                self.lease.set_deadline(self.deadline);
             }
-            let runs_again = self.lock.is_none() && self.timeout != Some(Duration::ZERO);
             match wish {
-                Wish::None if runs_again || !has_started => {}
+                Wish::None if self.runs_again || !has_started => {}
                 Wish::None | Wish::NoRestart => return Err(Failure::Failed),
                 Wish::End(signal) => die_of_signal(signal),
             }
@@ -150,9 +160,25 @@ impl Job {
         Ok(ended)
     }
 
+    /// While the check fails, this node does not ask for the lease, so that a healthy one gets it.
+    fn wait_for_health(&mut self) -> Result<(), Failure> {
+        loop {
+            self.handle_signals();
+            let (now, health) = (os::now(), &mut self.wrapper.health);
+            let until = match health.poll(now) {
+                State::Healthy => return Ok(()),
+                State::Unknown => now + CENTURY,
+                State::Sick if now >= self.deadline => return Err(Failure::Failed),
+                State::Sick => self.deadline,
+            };
+            let sources = [Some(self.wrapper.signals.as_fd()), health.source(), None];
+            wait(&self.wrapper.alarm, until, health.poll_timeout(), sources);
+        }
+    }
+
     /// Waits until this node holds the lease, and the start delay is over. Returns the fencing token, and for how long
-    /// the lease is certainly held.
-    fn wait_for_start(&mut self) -> Result<(u64, Certificate), Failure> {
+    /// the lease is certainly held; `None` if the health check fails first.
+    fn wait_for_start(&mut self) -> Result<Option<(u64, Certificate)>, Failure> {
         let first_answer_by = os::now() + TIMEOUT;
         // A new leader waits for a lease before it grants locks.
         let usual_trouble = if self.lock.is_some() { ELECTION_TIME + LEASE } else { ELECTION_TIME };
@@ -162,13 +188,17 @@ impl Job {
         loop {
             self.handle_signals();
             let now = os::now();
+            if self.wrapper.health.poll(now) != State::Healthy {
+                self.lease.withdraw();
+                return Ok(None);
+            }
             let answer = self.lease.poll(now);
             match answer {
                 Some(Answer::Held(token, certificate)) => {
                     if !self.may_start(token, &certificate, now) {
                         has_waited = true;
                     } else if !(mem::take(&mut has_waited) && self.lease.confirm_again()) {
-                        return Ok((token, certificate));
+                        return Ok(Some((token, certificate)));
                     }
                 }
                 Some(Answer::Refused) => return Err(self.report_trouble()),
@@ -211,9 +241,10 @@ impl Job {
                 }
                 os::exit(WAIT_TIMED_OUT);
             }
+            let Wrapper { signals, alarm, health, .. } = &self.wrapper;
             let next = self.lease.show_job(now).min(self.lease.poll_timeout());
-            let sources = [Some(self.wrapper.signals.as_fd()), self.lease.source(), None];
-            wait(&self.wrapper.alarm, until, next, sources);
+            let sources = [Some(signals.as_fd()), self.lease.source(), health.source()];
+            wait(alarm, until, next.min(health.poll_timeout()), sources);
         }
     }
 
@@ -255,6 +286,8 @@ impl Job {
     fn report_loss(&self, loss: Loss) {
         let command = &self.command;
         match self.lock {
+            // The node may still lead.
+            None if loss == Loss::Sick => complain(format_args!("ended {command}{loss}")),
             None => complain(format_args!("this node no longer leads{loss}: ended {command}")),
             Some(name) => complain(format_args!(
                 "this node has lost the lock `{name}`{loss}: ended {command}"

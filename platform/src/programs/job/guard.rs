@@ -16,7 +16,7 @@ use nix::unistd::{Pid, getppid, getsid, pipe2, read, setsid, write};
 
 use super::priority::Priority;
 use super::shared::Shared;
-use super::signals::{ENDING_SIGNALS, FOR_GROUP};
+use super::signals::{ENDING_SIGNALS, FOR_GROUP, SICK};
 use super::tree::{self, Children};
 use super::{ALARM_MARGIN, Answer, Certificate, Command, Lease, Loss, Outcome, wait};
 use crate::programs::child::{has_no_children, next_ended, reap};
@@ -275,6 +275,10 @@ impl Guard<'_> {
             }
             Ok(len) => {
                 for byte in &signals[..len] {
+                    if *byte == SICK {
+                        (self.end_at, self.loss) = (now, Loss::Sick);
+                        continue;
+                    }
                     let signal = i32::from(byte & !FOR_GROUP);
                     self.has_got_sigterm |= signal == libc::SIGTERM;
                     // While there is no outcome, the command is not reaped, so no other process can have its PID.

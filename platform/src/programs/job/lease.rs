@@ -101,8 +101,8 @@ pub(crate) trait Lease {
         Instant::FAR_FUTURE
     }
 
-    /// This process is the guard. It closes its copy of what [`show_job`](Self::show_job) has opened.
-    fn enter_guard(&mut self) {}
+    /// Closes what [`show_job`](Self::show_job) has opened: in the guard, which has a copy, and while the job is sick.
+    fn hide_job(&mut self) {}
 
     /// Checks whether another node certainly holds the lease, while the command ends. Then the last [`Certificate`] was
     /// wrong: for example, the whole machine was paused, and its clocks stood still. Returns the answer, and when to

@@ -21,6 +21,7 @@
 
 mod command;
 mod guard;
+mod health;
 mod input;
 mod lease;
 mod priority;
@@ -41,6 +42,7 @@ use crate::sys::monotonic::Alarm;
 use crate::sys::os;
 
 pub(crate) use command::Command;
+pub(crate) use health::{Check, State};
 pub(crate) use input::InputPosition;
 pub(crate) use lease::{Answer, Certificate, Lease, Moment};
 pub(crate) use signals::Signals;
@@ -71,11 +73,14 @@ pub(crate) enum Loss {
     NotHeld,
     /// The agent has noticed that the machine slept, was paused or was restored.
     Disrupted,
+    /// The health check fails, so the job gives the lease up.
+    Sick,
 }
 
 impl Loss {
     /// All variants, each at the index `loss as usize`.
-    const ALL: [Self; 4] = [Self::NotRenewed, Self::AgentEnded, Self::NotHeld, Self::Disrupted];
+    const ALL: [Self; 5] =
+        [Self::NotRenewed, Self::AgentEnded, Self::NotHeld, Self::Disrupted, Self::Sick];
 }
 
 /// What a message adds to "this node no longer leads" or "this node has lost the lock".
@@ -86,6 +91,7 @@ impl fmt::Display for Loss {
             Self::AgentEnded => ", because its agent has ended",
             Self::NotHeld => "",
             Self::Disrupted => ", because its machine was paused",
+            Self::Sick => ", because the health check fails",
         })
     }
 }

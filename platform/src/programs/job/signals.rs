@@ -50,6 +50,9 @@ pub(super) const ENDING_SIGNALS: [i32; 5] =
 /// The wrapper sends each signal to the guard as one byte. This bit marks a signal of the terminal.
 pub(super) const FOR_GROUP: u8 = 0x80;
 
+/// No signal has this byte. It tells the guard to end the command, because the health check fails.
+pub(super) const SICK: u8 = 0;
+
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Received {
     pub(crate) signal: i32,

@@ -11,9 +11,10 @@ use nix::sys::mman::{MlockAllFlags, mlockall};
 use nix::sys::prctl::set_child_subreaper;
 use nix::unistd::{Pid, getpgid, pipe2, write};
 
+use super::health::{Check, Health, State};
 use super::priority::Priority;
 use super::shared::Shared;
-use super::signals::{FOR_GROUP, Received, Signals};
+use super::signals::{FOR_GROUP, Received, SICK, Signals};
 use super::tree::Children;
 use super::{ALARM_MARGIN, Certificate, Command, Lease, Loss, Outcome, guard, wait};
 use crate::programs::child::{Ended, next_ended};
@@ -38,6 +39,7 @@ pub(crate) enum Wish {
 pub(crate) struct Wrapper {
     pub(crate) signals: Signals,
     pub(crate) alarm: Alarm,
+    pub(crate) health: Health,
     shared: &'static Shared,
     /// The priority for the command; `None` = that of this process.
     priority: Option<Priority>,
@@ -48,7 +50,7 @@ impl Wrapper {
     ///
     /// # Errors
     /// No memory or descriptor is left, or `/proc` does not list the children of this process.
-    pub(crate) fn new() -> Result<Self, Errno> {
+    pub(crate) fn new(check: Option<Check>) -> Result<Self, Errno> {
         // If this fails, the user learns of it at once, and not only when this node gets the lease.
         Children::open()?;
         if lock_memory().is_err() {
@@ -59,7 +61,8 @@ impl Wrapper {
         }
         set_child_subreaper(true)?;
         let (signals, alarm, shared) = (Signals::new()?, Alarm::new()?, Shared::new()?);
-        Ok(Self { signals, alarm, shared, priority: Priority::raise() })
+        let priority = Priority::raise();
+        Ok(Self { signals, alarm, health: Health::new(check, priority), shared, priority })
     }
 
     /// Whether the last [`run`](Self::run) has started its command.
@@ -82,7 +85,7 @@ impl Wrapper {
     /// # Errors
     /// No memory, process or descriptor is left, or the command would be in another PID namespace than this process.
     pub(crate) fn run(
-        &self,
+        &mut self,
         command: &Command<'_>,
         lease: &mut dyn Lease,
         held: (u64, Certificate),
@@ -98,13 +101,15 @@ impl Wrapper {
         // SAFETY: this process has one thread, and the copy exits in `guard::run`.
         let Some(guard) = (unsafe { os::fork() })? else {
             drop(to_guard);
-            lease.enter_guard();
+            lease.hide_job();
             // A child inherits no locks. If this fails, the wrapper has warned.
             let _ = lock_memory();
             guard::run((command, self.priority), lease, held, signal_pipe, &lifelines, self.shared);
         };
         drop(signal_pipe);
+        self.health.handle_job_start(os::now());
         let ended = self.supervise(guard, &to_guard, lease, children)?;
+        self.health.handle_job_end(os::now());
         lease.forget();
         if self.shared.has_leftovers.load(Ordering::Relaxed) {
             complain(format_args!(
@@ -118,13 +123,13 @@ impl Wrapper {
     /// Forwards signals until the guard has ended. If the guard is late or has failed, kills it and all processes of
     /// the command.
     fn supervise(
-        &self,
+        &mut self,
         guard: Pid,
         to_guard: &OwnedFd,
         lease: &mut dyn Lease,
         mut children: Children,
     ) -> Result<(Outcome, Wish), Errno> {
-        let (mut wish, mut guard_reads) = (Wish::None, true);
+        let (mut wish, mut guard_reads, mut is_sick) = (Wish::None, true, false);
         loop {
             while let Some(received) = self.signals.next() {
                 let Received { signal, sender, is_for_group } = received;
@@ -180,8 +185,20 @@ impl Wrapper {
                 let of_guard = guard_ended.map_or(Outcome::Lost(Loss::NotRenewed), Outcome::from);
                 return Ok((self.shared.outcome().unwrap_or(of_guard), wish));
             }
-            let next = lease.show_job(os::now());
-            wait(&self.alarm, takeover_at, next, [Some(self.signals.as_fd()), None, None]);
+            let now = os::now();
+            if !is_sick && self.health.poll(now) == State::Sick {
+                is_sick = true;
+                lease.hide_job();
+                // This fails only if the guard has ended or is late.
+                let _ = write(to_guard, &[SICK]);
+            }
+            let (next, check) = match is_sick {
+                true => (Instant::FAR_FUTURE, None),
+                false => {
+                    (lease.show_job(now).min(self.health.poll_timeout()), self.health.source())
+                }
+            };
+            wait(&self.alarm, takeover_at, next, [Some(self.signals.as_fd()), check, None]);
         }
     }
 }
