@@ -119,6 +119,12 @@ pub const KEYS: usize = 4;
 /// The longest name of a lock, in bytes of UTF-8.
 pub const LOCK_NAME_BYTES: usize = 64;
 
+/// The longest note of a holder, in bytes of UTF-8.
+pub const LOCK_NOTE_BYTES: usize = 128;
+
+/// The room for the holders of a lock in the answer to a watcher. It is enough for 5 with the longest notes.
+pub const LOCK_HOLDERS_BYTES: usize = 800;
+
 /// The most holders that a lock can have at the same time.
 pub const LOCK_SLOTS: u16 = 1_024;
 

@@ -5,7 +5,7 @@
 //! rule for the node's own name or tags belongs in [`validate_name`](crate::config::validate_name) or
 //! [`validate_tags`](crate::config::validate_tags): see `docs/architecture.md`.
 
-use crate::limits::{CLUSTER_NAME_BYTES, LOCK_NAME_BYTES, NAME_BYTES, TAGS_BYTES};
+use crate::limits::{CLUSTER_NAME_BYTES, LOCK_NAME_BYTES, LOCK_NOTE_BYTES, NAME_BYTES, TAGS_BYTES};
 
 fn is_word(text: &[u8]) -> bool {
     !text.is_empty() && text.iter().all(|b| b.is_ascii_alphanumeric() || b"._-".contains(b))
@@ -30,6 +30,10 @@ pub(crate) fn is_name(name: &str) -> bool {
 
 pub(crate) fn is_lock(name: &str) -> bool {
     !name.is_empty() && name.len() <= LOCK_NAME_BYTES && !has_control(name)
+}
+
+pub(crate) fn is_note(note: &str) -> bool {
+    note.len() <= LOCK_NOTE_BYTES && !has_control(note)
 }
 
 /// The tags that [`next_tag`] has not returned yet. They are in two parts, because a datagram has the tags of a node in

@@ -117,9 +117,9 @@ use std::ffi::{c_char, c_int};
 pub use cli::manual;
 pub use embedded::{
     Agent, Answer, AnswerStream, Answers, BroadcastRequest, Builder, ClaimCall, ClaimResult, Event,
-    EventStream, Events, Halted, Handler, Job, JobEnd, JobError, Lease, Lock, LockError,
-    LockRequest, Lost, Member, MemberAnswer, Message, MessageError, SendRequest, Shutdown,
-    StartError, TagError, Unanswered,
+    EventStream, Events, Halted, Handler, Holder, Holders, HoldersRequest, Job, JobEnd, JobError,
+    Lease, Lock, LockError, LockRequest, Lost, Member, MemberAnswer, Message, MessageError,
+    SendRequest, Shutdown, StartError, TagError, Unanswered, Unlock,
 };
 use sys::os::{self, Strings};
 

@@ -1,21 +1,51 @@
-//! The locks that this node holds or waits for: rules 2, 4, 5 and 8.
+//! The locks that this node holds or waits for: rules 2, 4, 5, 8 and 10.
 
 use heapless::Vec;
 
 use super::lease::{LEASE, Stamp, is_held, remaining_time};
 use super::section::{self, Answer, Item, Operation, Reply, Section};
-use super::{FIRST_RETRY, Name, RETRY, Rule, Rules, name_of};
+use super::tokens::TOKEN_END;
+use super::{FIRST_RETRY, Name, Note, RETRY, Rule, Rules, name_of};
 use crate::address::Address;
 use crate::council::{LeaseEnd, Now};
 use crate::limits::{LOCK_ITEMS, LOCK_SLOTS, MTU_BYTES};
-use crate::names::is_lock;
+use crate::names::{is_lock, is_note};
 use crate::rng::mix;
 use crate::time::{Duration, Instant};
 use crate::wire::{Builder, Items};
 
 /// The id of a request for a lock. No two open requests of a node have the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct LockId(u64);
+pub struct LockId(pub(super) u64);
+
+/// A request for a lock, with all that it can say.
+#[derive(Clone, Copy, Debug)]
+pub struct Ask<'a> {
+    /// The name of the lock.
+    pub name: &'a str,
+    /// How many requests may hold the lock at the same time.
+    pub slots: u16,
+    /// What every node can read while the request holds the lock, such as the address of a service. May be empty.
+    pub note: &'a str,
+    /// How the request gets the lock.
+    pub mode: Mode,
+}
+
+/// How a request gets its lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
+    /// It waits until the lock is free.
+    Wait,
+    /// The leader grants or refuses it at once (rule 3).
+    Try,
+    /// It goes on with a lease that this node had before a restart, and that was not released (rule 10).
+    Resume {
+        /// The token of that lease.
+        token: u64,
+        /// Its end, on a monotonic clock that has gone on during the restart.
+        until: Instant,
+    },
+}
 
 /// Why this node does not accept a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,8 +54,14 @@ pub enum AcquireError {
     Name,
     /// The number of slots is 0 or more than [`LOCK_SLOTS`].
     Slots,
+    /// The note has more than 128 bytes, or control characters.
+    Note,
     /// This node has too many requests already.
     Full,
+    /// The lease that the request resumes is over, or is none.
+    Ended,
+    /// Another request of this node has the lease that this one resumes.
+    InUse,
 }
 
 /// Why the leader refuses a request.
@@ -50,6 +86,10 @@ pub enum LockEvent {
     Delayed,
     /// This node holds the lock, with this fencing token.
     Granted(u64),
+    /// The lease is not renewed any more. The program should end its work, and release the lock.
+    Revoked,
+    /// The [`Watch`](super::Watch) with this id has news, and this version.
+    Answered(u64),
     /// This node has lost the lock. The request is over.
     Lost,
     /// The leader refuses the request, which is over.
@@ -63,6 +103,8 @@ pub struct Held {
     pub token: u64,
     /// When the lease ends unless it is renewed.
     pub end: LeaseEnd,
+    /// See [`LockEvent::Revoked`].
+    pub is_revoked: bool,
 }
 
 impl Held {
@@ -124,7 +166,7 @@ impl<const M: usize> Holder<M> {
         name: &str,
         slots: u16,
     ) -> Result<LockId, AcquireError> {
-        self.request(now, name, slots, false)
+        self.ask(now, &Ask { name, slots, note: "", mode: Mode::Wait })
     }
 
     /// Like [`acquire`](Self::acquire), but the leader grants or refuses the request at once (rule 3).
@@ -137,37 +179,86 @@ impl<const M: usize> Holder<M> {
         name: &str,
         slots: u16,
     ) -> Result<LockId, AcquireError> {
-        self.request(now, name, slots, true)
+        self.ask(now, &Ask { name, slots, note: "", mode: Mode::Try })
     }
 
-    fn request(
-        &mut self,
-        now: Instant,
-        name: &str,
-        slots: u16,
-        only_tries: bool,
-    ) -> Result<LockId, AcquireError> {
-        if !is_lock(name) {
-            return Err(AcquireError::Name);
+    /// Like [`acquire`](Self::acquire), for any request.
+    ///
+    /// # Errors
+    /// An [`AcquireError`]; nothing has changed.
+    pub fn ask(&mut self, now: Instant, ask: &Ask<'_>) -> Result<LockId, AcquireError> {
+        let Ask { name, slots, note, mode } = *ask;
+        if !is_note(note) {
+            return Err(AcquireError::Note);
         }
         if !(1..=LOCK_SLOTS).contains(&slots) {
             return Err(AcquireError::Slots);
         }
-        self.add(now, name, slots, only_tries, State::Waiting)
+        let state = match mode {
+            Mode::Wait | Mode::Try => State::Waiting,
+            Mode::Resume { token, until } => State::Held(self.resumed(now, token, until)?),
+        };
+        let request = self.add(now, name, state)?;
+        (request.slots, request.note) = (slots, Note::try_from(note).unwrap_or_default());
+        (request.only_tries, request.is_resuming) = (mode == Mode::Try, state != State::Waiting);
+        Ok(LockId(request.number))
+    }
+
+    /// Rule 10: the lease goes on as if this node had had it all the time.
+    fn resumed(&self, now: Instant, token: u64, until: Instant) -> Result<Held, AcquireError> {
+        let mono = if self.rules.contains(Rule::ResumeInTime) { until } else { now + LEASE };
+        if mono <= now || mono > now + LEASE || !(1..TOKEN_END).contains(&token) {
+            return Err(AcquireError::Ended);
+        }
+        if self.requests.position_of_token(token).is_some() && self.rules.contains(Rule::ResumeOnce)
+        {
+            return Err(AcquireError::InUse);
+        }
+        Ok(Held { token, end: LeaseEnd { true_ns: 0, mono }, is_revoked: false })
     }
 
     fn add(
         &mut self,
         now: Instant,
         name: &str,
-        slots: u16,
-        only_tries: bool,
         state: State,
-    ) -> Result<LockId, AcquireError> {
+    ) -> Result<&mut Request, AcquireError> {
+        if !is_lock(name) {
+            return Err(AcquireError::Name);
+        }
         self.last_number += 1;
-        let request = Request::new(self.last_number, name_of(name), slots, state, now);
-        let is_added = self.requests.push(Request { only_tries, ..request });
-        if is_added { Ok(LockId(self.last_number)) } else { Err(AcquireError::Full) }
+        if !self.requests.push(Request::new(self.last_number, name_of(name), 1, state, now)) {
+            return Err(AcquireError::Full);
+        }
+        Ok(self.requests.get_mut(self.requests.all().len() - 1))
+    }
+
+    pub(super) fn add_question(
+        &mut self,
+        now: Instant,
+        name: &str,
+        question: Question,
+    ) -> Result<LockId, AcquireError> {
+        self.add(now, name, State::Watching(question)).map(|request| LockId(request.number))
+    }
+
+    /// Changes a question, and maybe when it is `due`.
+    pub(super) fn set_question(
+        &mut self,
+        id: LockId,
+        question: Question,
+        due: Option<Instant>,
+        has_news: bool,
+    ) {
+        let Some(at) = self.requests.position(id.0) else { return };
+        let request = self.requests.get_mut(at);
+        (request.state, request.due) = (State::Watching(question), due.unwrap_or(request.due));
+        request.event = has_news.then_some(LockEvent::Answered(question.version)).or(request.event);
+    }
+
+    /// Whether the stamp is from this life of the node.
+    pub(super) fn has_sent(&self, now: Instant, stamp: &Stamp) -> bool {
+        stamp.life == self.life && stamp.sent <= now
     }
 
     /// Gives a lock back, or stops waiting for it. Returns `false` if the request is over already.
@@ -177,8 +268,11 @@ impl<const M: usize> Holder<M> {
         };
         let request = self.requests.get_mut(at);
         let is_open = matches!(request.state, State::Waiting | State::Held(_));
-        if request.state == State::Waiting && !request.is_sent {
-            // The node has not sent this request, so no leader has to confirm the release.
+        if matches!(
+            (request.state, request.is_sent),
+            (State::Waiting, false) | (State::Watching(_), _)
+        ) {
+            // No leader can grant a lock for this request, so none has to confirm the release.
             self.requests.remove(at);
         } else {
             request.release(now);
@@ -223,12 +317,16 @@ impl<const M: usize> Holder<M> {
     /// Handles the answers of a leader. Ignores other sections.
     pub fn handle_section(&mut self, now: &Now, section: &Section<'_>) {
         let Section::Answers { stamp, lasts, replies } = *section else { return };
-        let is_own = stamp.life == self.life && stamp.sent <= now.mono;
+        let is_own = self.has_sent(now.mono, &stamp);
         let counts_from_sending = is_own && self.rules.contains(Rule::CountFromSending);
         let sent = if counts_from_sending { stamp.sent } else { now.mono };
         let end = Stamp { sent, ..stamp }.lease_end(lasts);
         for Reply { number, answer } in replies {
             let mut at = self.requests.position(number).filter(|_| is_own);
+            if let Answer::Revoked { token } = answer {
+                // The leader may know a resumed lease by its former number.
+                at = self.requests.position_of_token(token);
+            }
             if let Answer::Granted { name, token } = answer {
                 if !self.rules.contains(Rule::MatchRequest) {
                     let waits = |it: &Request| it.name == name && it.state == State::Waiting;
@@ -259,9 +357,11 @@ impl<const M: usize> Holder<M> {
         request.check_lease(now, self.rules);
         match (request.state, answer) {
             (State::Waiting, Answer::Granted { token, .. }) if is_held(&end, now, self.rules) => {
-                request.hold(now.mono, Held { token, end });
+                request.hold(now.mono, Held { token, end, is_revoked: false });
                 request.note_answer(sent);
             }
+            (State::Held(held), Answer::Revoked { .. }) => request.revoke(now.mono, held),
+            (State::Watching(_), _) => {}
             // The lease has ended, or the program has released the lock. So the node asks or releases again at once.
             (State::Waiting | State::Releasing { .. }, Answer::Granted { .. }) => {
                 request.due = now.mono
@@ -370,18 +470,33 @@ impl<const M: usize> Holder<M> {
         let is_given_back =
             |r: &Request| matches!(r.state, State::Releasing { token: t, .. } if t == token);
         if !self.requests.all().iter().any(is_given_back) {
-            let _ = self.add(now, name, 1, false, State::Releasing { token, since: now });
+            let _ = self.add(now, name, State::Releasing { token, since: now });
         }
     }
 }
 
-/// The interval at which a node renews its leases, and repeats its requests that wait.
-const RENEWAL: Duration = LEASE.scale(1, 3);
+/// The interval at which a node renews its leases. What remains has to be enough for a restart of the node (rule 10).
+const RENEWAL: Duration = LEASE.scale(1, 5);
+
+/// The interval at which a node repeats its requests that wait, and its questions.
+pub(super) const REPETITION: Duration = LEASE.scale(1, 3);
+
+/// What a node asks the leader for a [`Watch`](super::Watch).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Question {
+    /// The version that the node knows.
+    pub(super) version: u64,
+    /// See [`Interest::revoke`](super::Interest::revoke).
+    pub(super) revoke: u64,
+    /// When the node stops asking.
+    pub(super) until: Instant,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Waiting,
     Held(Held),
+    Watching(Question),
     /// The node repeats the release until the leader confirms it, or until the lease has ended.
     Releasing {
         /// 0 = no grant has arrived. The node sends the release even then, because the leader may have granted a lease.
@@ -399,6 +514,9 @@ struct Request {
     slots: u16,
     /// If the lock is not free, the request fails at once and does not wait.
     only_tries: bool,
+    /// No leader has confirmed the resumed lease yet.
+    is_resuming: bool,
+    note: Note,
     state: State,
     /// When the request began to wait, or got its lease.
     since: Instant,
@@ -420,6 +538,8 @@ impl Request {
             name,
             slots,
             only_tries: false,
+            is_resuming: false,
+            note: Note::new(),
             state,
             since,
             due,
@@ -434,11 +554,17 @@ impl Request {
         self.event = Some(LockEvent::Granted(held.token));
     }
 
+    fn revoke(&mut self, now: Instant, held: Held) {
+        self.state = State::Held(Held { is_revoked: true, ..held });
+        self.event = self.event.or((!held.is_revoked).then_some(LockEvent::Revoked));
+        self.note_answer(now);
+    }
+
     fn release(&mut self, now: Instant) {
         let token = match self.state {
             State::Waiting => 0,
             State::Held(held) => held.token,
-            State::Releasing { .. } | State::Over => return,
+            State::Watching(_) | State::Releasing { .. } | State::Over => return,
         };
         self.state = State::Releasing { token, since: now };
         (self.due, self.event) = (now, None);
@@ -460,7 +586,7 @@ impl Request {
 
     /// Schedules the next message to the leader. `sent` is when the node sent the message that the leader has answered.
     fn note_answer(&mut self, sent: Instant) {
-        self.due = sent + RENEWAL;
+        self.due = sent + if self.state == State::Waiting { REPETITION } else { RENEWAL };
     }
 
     /// Goes on waiting for this reason. A request that only tries is refused instead.
@@ -478,9 +604,13 @@ impl Request {
         self.due <= now && self.state != State::Over
     }
 
-    /// Whether the node can stop repeating a release, because the lease has ended by itself.
-    fn is_release_over(&self, now: Instant) -> bool {
-        matches!(self.state, State::Releasing { since, .. } if now.since(since) > LEASE)
+    /// Whether the node can stop repeating this: the released lease has ended by itself, or nobody watches any more.
+    fn is_needless(&self, now: Instant) -> bool {
+        match self.state {
+            State::Releasing { since, .. } => now.since(since) > LEASE,
+            State::Watching(question) => now >= question.until,
+            _ => false,
+        }
     }
 
     fn poll_timeout(&self, has_leader: bool) -> Instant {
@@ -488,6 +618,7 @@ impl Request {
         match self.state {
             State::Waiting => due,
             State::Held(held) => due.min(held.end.mono),
+            State::Watching(question) => due.min(question.until),
             State::Releasing { since, .. } => due.min(since + LEASE + Duration::from_micros(1)),
             State::Over => Instant::FAR_FUTURE,
         }
@@ -498,16 +629,25 @@ impl Request {
         let (operation, token) = match self.state {
             State::Held(held) => (Operation::Renew, held.token),
             State::Releasing { token, .. } => (Operation::Release, token),
+            State::Watching(Question { version, revoke, .. }) => {
+                (Operation::Watch { version }, revoke)
+            }
             State::Waiting | State::Over if self.only_tries => (Operation::Try, 0),
             State::Waiting | State::Over => (Operation::Acquire, 0),
         };
         let (number, slots, ms) = (self.number, self.slots, now.since(self.since).as_millis());
-        Item { operation, number, name: &self.name, slots, token, ms }
+        Item { operation, number, name: &self.name, slots, token, ms, note: &self.note }
     }
 
     /// Extends a lease to `end`, unless it already ends later: the answer to an earlier request may arrive last.
     fn extend(&mut self, held: Held, end: LeaseEnd, sent: Instant) {
-        if end.mono > held.end.mono {
+        if core::mem::take(&mut self.is_resuming) {
+            self.event = Some(LockEvent::Granted(held.token));
+        }
+        if held.is_revoked {
+            // A new leader has not heard of the revocation.
+            self.note_answer(sent);
+        } else if end.mono > held.end.mono {
             self.state = State::Held(Held { end, ..held });
             self.note_answer(sent);
         }
@@ -560,6 +700,10 @@ impl<const M: usize> Requests<M> {
         self.all.iter().rposition(|request| request.number == number)
     }
 
+    fn position_of_token(&self, token: u64) -> Option<usize> {
+        self.all.iter().rposition(|it| matches!(it.state, State::Held(held) if held.token == token))
+    }
+
     fn get_mut(&mut self, at: usize) -> &mut Request {
         if at < self.quiet {
             self.quiet = 0;
@@ -591,11 +735,11 @@ impl<const M: usize> Requests<M> {
         self.all[quiet..].iter().map(|it| it.poll_timeout(has_leader)).fold(first, Instant::min)
     }
 
-    /// Removes the releases that are over, and counts further requests as quiet.
+    /// Removes the needless requests, and counts further requests as quiet.
     fn settle(&mut self, now: Instant) {
-        if self.active_mut(now).iter().any(|request| request.is_release_over(now)) {
+        if self.active_mut(now).iter().any(|request| request.is_needless(now)) {
             self.quiet = 0;
-            self.all.retain(|request| !request.is_release_over(now));
+            self.all.retain(|request| !request.is_needless(now));
         }
         if self.quiet == 0 {
             self.quiet_until = Instant::FAR_FUTURE;

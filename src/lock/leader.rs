@@ -1,18 +1,22 @@
-//! The leader's side of the locks: grants, renewals and the queue (rules 1 to 6), and the table that it inherits (7).
+//! The leader's side of the locks: grants, renewals and the queue (rules 1 to 6), the table that it inherits (7),
+//! and the questions of watchers (11, 12).
 
 use heapless::Vec;
 
 use super::lease::{LEASE, Stamp, leader_waits_until, lease_end_for_leader, lease_time_for_holder};
 use super::section::{
-    self, Answer, Item, Lease, LockOverview, LockUser, Operation, OverviewRequest, PageRequest,
-    Reply, Section,
+    self, Answer, Item, Lease, LockHolder, LockOverview, LockUser, Operation, OverviewRequest,
+    PageRequest, Reply, Section,
 };
-use super::table::{Row, RowId, Since, Table};
+use super::table::{Row, RowId, Since, Table, watchers_of};
 use super::tokens::Tokens;
 use super::{FIRST_RETRY, RETRY, Rule, Rules};
 use crate::address::Address;
 use crate::council::{Constants, Now, Promise, Term, Version};
-use crate::limits::{LOCK_ITEMS, LOCK_QUEUE, LOCK_REPLIES, LOCK_SHOWN, MTU_BYTES};
+use crate::limits::{
+    LOCK_HOLDERS_BYTES, LOCK_ITEMS, LOCK_QUEUE, LOCK_REPLIES, LOCK_SHOWN, MTU_BYTES,
+};
+use crate::rng::mix;
 use crate::time::{Duration, Instant};
 use crate::wire::{Builder, Items};
 
@@ -62,10 +66,10 @@ struct Replies {
 
 /// The leader's table of all locks. A former leader keeps its table, because the next leader may ask for it.
 ///
-/// `N` is the greatest number of leases and waiting requests, at most 65,534. All bytes of [`EMPTY`](Self::EMPTY) are
-/// zero, so a static uses no memory until the first lock.
+/// `N` is the greatest number of leases, waiting requests and watchers, at most 65,534, and `K` that of different notes.
+/// All bytes of [`EMPTY`](Self::EMPTY) are zero, so a static uses no memory until the first lock.
 #[derive(Debug)]
-pub struct Leader<const N: usize> {
+pub struct Leader<const N: usize, const K: usize = N> {
     rules: Rules,
     leadership: Leadership,
     tokens: Tokens,
@@ -75,10 +79,10 @@ pub struct Leader<const N: usize> {
     overview_owed: Option<(OverviewRequest, Address)>,
     /// Before this instant, the leader need not look for rows that have ended.
     next_end: Instant,
-    table: Table<N>,
+    table: Table<N, K>,
 }
 
-impl<const N: usize> Leader<N> {
+impl<const N: usize, const K: usize> Leader<N, K> {
     /// A leader without a table.
     pub const EMPTY: Self = Self {
         rules: Rules::ALL,
@@ -171,9 +175,9 @@ impl<const N: usize> Leader<N> {
     #[must_use]
     pub fn destination(&self, now: Instant) -> Option<Address> {
         let reply = self.replies.first().map(|reply| reply.to);
-        let grant = || self.table.first_queued_grant().map(|id| self.table.row(id).address);
+        let news = || self.table.first_news().map(|id| self.table.row(id).address);
         let overview = || self.overview_owed.map(|(_, to)| to);
-        reply.or_else(grant).or_else(overview).or_else(|| self.inheritance.destination(now))
+        reply.or_else(news).or_else(overview).or_else(|| self.inheritance.destination(now))
     }
 
     /// Writes the section for [`destination`](Self::destination) into an empty datagram.
@@ -187,10 +191,9 @@ impl<const N: usize> Leader<N> {
             replies.iter().for_each(|reply| _ = items.push(reply));
             self.replies.remove(0);
             Section::Answers { stamp, lasts, replies: Items::new(items.bytes()) }
-        } else if let Some(id) = self.table.first_queued_grant() {
-            self.table.note_grant_sent(id);
-            let Row { stamp, number, token, ref name, .. } = *self.table.row(id);
-            items.push(&Reply { number, answer: Answer::Granted { name, token } });
+        } else if let Some(id) = self.table.first_news() {
+            let stamp = self.table.row(id).stamp;
+            self.write_news(id, &mut items);
             Section::Answers { stamp, lasts, replies: Items::new(items.bytes()) }
         } else if let Some((request, _)) = self.overview_owed.take() {
             let next = self.write_overview(now, request.first, &mut items);
@@ -208,6 +211,23 @@ impl<const N: usize> Leader<N> {
             return;
         };
         section.encode(builder);
+    }
+
+    fn write_news(&mut self, id: RowId, items: &mut Builder<'_>) {
+        self.table.note_news_sent(id);
+        let row = self.table.row(id);
+        let Row { number, token, ref name, .. } = *row;
+        let mut buffer = [0; LOCK_HOLDERS_BYTES];
+        let mut list = Builder::new(&mut buffer);
+        let answer = match row.watched() {
+            Some(lock) => self.list_holders(lock, &mut list),
+            None if row.is_revoked => Answer::Revoked { token },
+            None => Answer::Granted { name, token },
+        };
+        items.push(&Reply { number, answer });
+        if row.watched().is_some() {
+            self.table.remove(id);
+        }
     }
 
     /// Whether the fencing tokens are running out. If so, the leader has to commit another version of the replicated
@@ -267,6 +287,7 @@ impl<const N: usize> Leader<N> {
             let freed = row.is_held().then(|| row.name.clone());
             self.table.remove(id);
             if let Some(name) = freed {
+                self.table.tell_watchers(&name);
                 self.grant_next(now, &name);
             }
         }
@@ -286,6 +307,7 @@ impl<const N: usize> Leader<N> {
                 Operation::Acquire | Operation::Try => self.acquire(now, stamp, &lease),
                 Operation::Renew => self.renew(now, &lease),
                 Operation::Release => self.release(now, &lease),
+                Operation::Watch { version } => self.watch(now, stamp, &lease, version),
             };
             // Without room for its answer, the node repeats a request.
             let _ = answer.map(|answer| replies.items.push(Reply { number: item.number, answer }));
@@ -304,16 +326,27 @@ impl<const N: usize> Leader<N> {
         self.table.rows_of(name).find(|(_, row)| is_it(row)).map(|(id, _)| id)
     }
 
+    /// Finds a lease by its token. Its node may be in another life by now (rule 10).
+    fn find_token(&self, item: &Item<'_>) -> Option<RowId> {
+        let has_token = |row: &Row| row.is_held() && row.token == item.token;
+        self.table.rows_of(item.name).find(|(_, row)| has_token(row)).map(|(id, _)| id)
+    }
+
     /// Grants a lock, or lets the node wait. Returns `None` after a grant, which the table queues.
     fn acquire(&mut self, now: &Now, stamp: &Stamp, lease: &Lease<'_>) -> Option<Answer<'static>> {
-        let Lease { holder: from, item: Item { operation, number, name, slots, ms, .. }, .. } =
-            *lease;
+        let Lease {
+            holder: from, item: Item { operation, number, name, slots, ms, note, .. }, ..
+        } = *lease;
         let only_tries = operation == Operation::Try;
         let known = self.find(lease);
         if known.is_none() {
             self.forget_other_lives(name, from, stamp.life);
         }
         let is_held = known.is_some_and(|id| self.table.row(id).is_held());
+        if known.is_some_and(|id| self.table.row(id).is_revoked) {
+            // The grant was lost. When the lease has ended, the request counts as a new one.
+            return Some(Answer::Queued { holder: from });
+        }
         let end = lease_end_for_leader(now, self.rules);
         let mut users = if is_held { Users::NONE } else { self.users(name, slots) };
         if users.has_other_slots {
@@ -338,6 +371,10 @@ impl<const N: usize> Leader<N> {
                     .then(|| self.table.insert(name, slots, since, &is_newer, end))
                     .flatten();
                 let Some(id) = id else { return Some(Answer::Full) };
+                if !self.table.set_note(id, note) {
+                    self.table.remove(id);
+                    return Some(Answer::Full);
+                }
                 let row = self.table.row_mut(id);
                 (row.address, row.number) = (from, number);
                 id
@@ -347,7 +384,7 @@ impl<const N: usize> Leader<N> {
         self.table.extend(id, end);
         if is_held {
             // The node has repeated its request, so the grant may be lost. The leader sends it again.
-            self.table.queue_grant(id);
+            self.table.queue_news(id);
             return None;
         }
         if users.held < slots.into() {
@@ -397,8 +434,11 @@ impl<const N: usize> Leader<N> {
     /// Extends a lease. While a new leader may not grant locks yet (rule 6), it also accepts leases that it does not
     /// know.
     fn renew(&mut self, now: &Now, lease: &Lease<'_>) -> Option<Answer<'static>> {
-        let known = self.find(lease);
-        match known.filter(|id| self.table.row(*id).token == lease.item.token) {
+        match self.find_token(&lease.item) {
+            Some(id) if self.table.row(id).address != lease.holder => Some(Answer::Gone),
+            Some(id) if self.table.row(id).is_revoked => {
+                Some(Answer::Revoked { token: lease.item.token })
+            }
             // The row stays until it expires, because a client may still rely on the last renewal.
             Some(id) if self.is_surplus(id) => Some(Answer::Gone),
             Some(id) => {
@@ -441,10 +481,10 @@ impl<const N: usize> Leader<N> {
             self.evict_oldest(lease);
         }
         let end = lease_end_for_leader(now, self.rules);
-        let Item { number, name, slots, token, ms, .. } = lease.item;
+        let Item { number, name, slots, token, ms, note, .. } = lease.item;
         let since = Since::ago(now.mono, ms);
         let id = loop {
-            match self.find(lease).or_else(|| {
+            match self.find_token(&lease.item).or_else(|| self.find(lease)).or_else(|| {
                 self.table.insert(name, slots, Since::ago(now.mono, 0), &|_| false, end)
             }) {
                 Some(id) => break id,
@@ -458,6 +498,9 @@ impl<const N: usize> Leader<N> {
         let row = self.table.row_mut(id);
         (row.address, row.stamp.life, row.number) = (lease.holder, lease.life, number);
         (row.slots, row.token, row.since) = (slots, token, since);
+        // Without room for its note, the lease still has to be kept.
+        self.table.set_note(id, note);
+        self.table.tell_watchers(name);
         self.table.extend(id, end);
         Some(id)
     }
@@ -477,13 +520,87 @@ impl<const N: usize> Leader<N> {
             // not arrived. The leader gives no answer, so the node repeats the release.
             return None;
         }
-        let has_token = |row: &Row| row.is_held() && row.token == lease.item.token;
-        let by_token = || self.table.rows_of(lease.item.name).find(|(_, row)| has_token(row));
-        if let Some(id) = self.find(lease).or_else(|| by_token().map(|(id, _)| id)) {
+        let by_token = self.find_token(&lease.item);
+        let by_token = by_token.filter(|id| self.table.row(*id).address == lease.holder);
+        if let Some(id) = self.find(lease).or(by_token) {
+            if self.table.row(id).is_held() {
+                self.table.tell_watchers(lease.item.name);
+            }
             self.table.remove(id);
             self.grant_next(now, lease.item.name);
         }
         Some(Answer::Released)
+    }
+
+    /// Rules 11 and 12: keeps the question of a watcher. Returns `None` if the table has queued the answer.
+    fn watch(
+        &mut self,
+        now: &Now,
+        stamp: &Stamp,
+        lease: &Lease<'_>,
+        version: u64,
+    ) -> Option<Answer<'static>> {
+        let Item { name, number, token, .. } = lease.item;
+        self.revoke(name, token);
+        let Some(present) = self.version(name) else { return Some(Answer::Delayed) };
+        let (name, end) = (&watchers_of(name), lease_end_for_leader(now, self.rules));
+        let known = self.find(&Lease { item: Item { name, ..lease.item }, ..*lease });
+        let since = Since::ago(now.mono, 0);
+        let id = known.or_else(|| self.table.insert(name, 1, since, &|_| false, end));
+        let Some(id) = id else { return Some(Answer::Full) };
+        let row = self.table.row_mut(id);
+        (row.address, row.number, row.stamp) = (lease.holder, number, *stamp);
+        self.table.extend(id, end);
+        if present == version {
+            return Some(Answer::Unchanged { version });
+        }
+        self.table.queue_news(id);
+        None
+    }
+
+    /// Rule 12: marks the leases with tokens up to `newest`, and tells their holders.
+    fn revoke(&mut self, name: &str, newest: u64) {
+        let mut next = self.table.first_of(name).filter(|_| newest != 0);
+        while let Some(id) = next {
+            next = self.table.next_of(id);
+            let row = self.table.row_mut(id);
+            if row.is_held() && row.token <= newest && !row.is_revoked {
+                row.is_revoked = true;
+                self.table.queue_news(id);
+                if !self.rules.contains(Rule::KeepRevoked) {
+                    self.table.remove(id);
+                }
+            }
+        }
+    }
+
+    /// The version of a lock's holders. `None` while this leader may not know them all.
+    fn version(&self, name: &str) -> Option<u64> {
+        let (mut version, mut held, mut slots) = (0, 0, 1);
+        for (_, row) in self.table.rows_of(name).filter(|(_, row)| row.is_held()) {
+            (version, held, slots) = (version ^ mix(row.token), held + 1, row.slots.max(slots));
+        }
+        let may_lack = self.leadership.is_waiting() && self.rules.contains(Rule::ReportAfterWait);
+        (!may_lack || held >= slots).then_some(version)
+    }
+
+    fn list_holders<'a>(&self, name: &str, list: &'a mut Builder<'_>) -> Answer<'a> {
+        let Some(version) = self.version(name) else { return Answer::Delayed };
+        let rows = self.table.rows_of(name).map(|(_, row)| row);
+        let mut last = 0;
+        while let Some(row) = rows.clone().filter(|it| it.token > last).min_by_key(|it| it.token)
+            && list.push(&LockHolder {
+                address: row.address,
+                token: row.token,
+                note: self.table.note(row),
+            })
+        {
+            last = row.token;
+        }
+        let (held, newest) = rows.fold((0, 0), |(held, newest), row| {
+            (held + u16::from(row.is_held()), row.token.max(newest))
+        });
+        Answer::Holders { version, held, newest, holders: Items::new(list.bytes()) }
     }
 
     /// Rule 3: grants the free slots of a lock to the requests that have waited longest.
@@ -523,7 +640,8 @@ impl<const N: usize> Leader<N> {
             let row = self.table.row_mut(id);
             (row.token, row.since) = (token, Since::ago(now.mono, 0));
             self.table.extend(id, lease_end_for_leader(now, self.rules));
-            self.table.queue_grant(id);
+            self.table.queue_news(id);
+            self.table.tell_watchers(name);
         }
     }
 
@@ -585,6 +703,7 @@ impl<const N: usize> Leader<N> {
                 slots,
                 token,
                 ms: row.since.ms(now),
+                note: self.table.note(row),
             };
             if !items.push(&Lease { holder: row.address, life: row.stamp.life, item }) {
                 return id.place();
@@ -607,7 +726,8 @@ impl<const N: usize> Leader<N> {
 
     fn overview<'a>(&'a self, now: Instant, id: RowId, row: &'a Row) -> LockOverview<'a> {
         let (place, name, slots) = (id.place(), &row.name, row.slots);
-        let mut lock = LockOverview { place, name, slots, held: 0, queued: 0, users: Vec::new() };
+        let mut lock =
+            LockOverview { place, name, slots, held: 0, queued: 0, note: "", users: Vec::new() };
         for (_, row) in self.table.rows_of(name) {
             let holders = usize::from(lock.held).min(LOCK_SHOWN);
             let group = if row.is_held() {
@@ -619,6 +739,9 @@ impl<const N: usize> Leader<N> {
             };
             let user = LockUser { address: row.address, token: row.token, ms: row.since.ms(now) };
             let ahead = lock.users[group.clone()].iter().filter(|it| it.ms > user.ms).count();
+            if ahead == 0 && row.is_held() {
+                lock.note = self.table.note(row);
+            }
             if ahead < LOCK_SHOWN {
                 if group.len() == LOCK_SHOWN {
                     lock.users.remove(group.end - 1);

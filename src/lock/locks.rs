@@ -2,7 +2,10 @@
 
 use super::overview::{Overview, Overviews};
 use super::section::{LockOverview, Section};
-use super::{AcquireError, Claim, Held, Holder, Leader, LockEvent, LockId, Rules};
+use super::{
+    AcquireError, Ask, Claim, Held, Holder, Interest, Leader, LockEvent, LockId, Rules, Watch,
+    Watches,
+};
 use crate::address::Address;
 use crate::council::Now;
 use crate::limits::MTU_BYTES;
@@ -12,24 +15,27 @@ use crate::wire::{Builder, PartSection, Token};
 /// The locks that a node holds or waits for. While the node leads, it also keeps the table of all locks here.
 ///
 /// The table has room for `L` leases and waiting requests. `L` should be the same on all nodes. The node itself can
-/// have `M` requests at the same time.
+/// have `M` requests at the same time. The table has room for `K` different notes. The node can watch `W` locks, each
+/// of which takes one of its `M` requests.
 #[derive(Debug)]
-pub struct Locks<const L: usize, const M: usize> {
+pub struct Locks<const L: usize, const M: usize, const K: usize = L, const W: usize = 0> {
     own: Address,
     /// The cluster id of the council that has granted the locks; 0 = none so far.
     cluster: u64,
     holder: Holder<M>,
-    leader: Leader<L>,
+    leader: Leader<L, K>,
+    watches: Watches<W>,
     overviews: Overviews,
 }
 
-impl<const L: usize, const M: usize> Locks<L, M> {
+impl<const L: usize, const M: usize, const K: usize, const W: usize> Locks<L, M, K, W> {
     /// A value without locks. All its bytes are zero, so a `static` takes up memory only for the parts that were used.
     pub const EMPTY: Self = Self {
         own: Address::NONE,
         cluster: 0,
         holder: Holder::EMPTY,
         leader: Leader::EMPTY,
+        watches: Watches::EMPTY,
         overviews: Overviews::EMPTY,
     };
 
@@ -39,6 +45,7 @@ impl<const L: usize, const M: usize> Locks<L, M> {
         (self.own, self.cluster) = (own, 0);
         self.holder.init(life as u32, Rules::ALL);
         self.leader.init(key.into(), Rules::ALL);
+        self.watches.clear();
         self.overviews.reset();
     }
 
@@ -66,6 +73,27 @@ impl<const L: usize, const M: usize> Locks<L, M> {
         slots: u16,
     ) -> Result<LockId, AcquireError> {
         self.holder.try_acquire(now, name, slots)
+    }
+
+    /// See [`Holder::ask`].
+    ///
+    /// # Errors
+    /// An [`AcquireError`]; nothing has changed.
+    pub fn ask(&mut self, now: Instant, ask: &Ask<'_>) -> Result<LockId, AcquireError> {
+        self.holder.ask(now, ask)
+    }
+
+    /// See [`Watches::watch`].
+    ///
+    /// # Errors
+    /// The name is not valid, or there is no room.
+    pub fn watch(
+        &mut self,
+        now: Instant,
+        name: &str,
+        interest: Interest,
+    ) -> Result<&Watch, AcquireError> {
+        self.watches.watch(&mut self.holder, now, name, interest)
     }
 
     /// See [`Holder::release`].
@@ -133,6 +161,7 @@ impl<const L: usize, const M: usize> Locks<L, M> {
         if let Some(section) = Section::decode(section) {
             self.leader.handle_section(now, claim, from, &section);
             self.holder.handle_section(now, &section);
+            self.watches.handle_section(&mut self.holder, now.mono, &section);
             self.overviews.handle_section(now.mono, &section);
         }
     }

@@ -2,7 +2,8 @@
 //!
 //! - [`Leader`]: the table of all leases, at the leader
 //! - [`Holder`]: the locks that this node holds or waits for
-//! - [`Locks`]: both together. [`Node::with_locks`](crate::Node::with_locks) connects them to a node
+//! - [`Watch`]: who holds a lock, as far as this node knows
+//! - [`Locks`]: all together. [`Node::with_locks`](crate::Node::with_locks) connects them to a node
 //! - [`Section`]: what they send each other
 //!
 //! A single node takes a lock:
@@ -40,6 +41,7 @@ mod holder;
 mod leader;
 mod lease;
 mod locks;
+mod notes;
 mod overview;
 mod rules;
 mod section;
@@ -47,25 +49,31 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod tokens;
+mod watch;
 
-pub use holder::{AcquireError, Held, LockEvent, LockId, Refusal};
+pub use holder::{AcquireError, Ask, Held, LockEvent, LockId, Mode, Refusal};
 pub use lease::LEASE;
 pub use locks::Locks;
 pub use overview::Overview;
-pub use section::{LockOverview, LockUser, Section};
+pub use section::{LockHolder, LockOverview, LockUser, Section};
+pub use watch::{Interest, Watch};
 #[doc(hidden)]
 pub use {
     holder::Holder,
     leader::{Claim, Leader},
     rules::{Rule, Rules},
+    watch::Watches,
 };
 
 use heapless::String;
 
-use crate::limits::LOCK_NAME_BYTES;
+use crate::limits::{LOCK_NAME_BYTES, LOCK_NOTE_BYTES};
 use crate::time::Duration;
 
-type Name = String<LOCK_NAME_BYTES, u8>;
+/// The leader's table needs one more byte: see [`table::watchers_of`].
+type Name = String<{ LOCK_NAME_BYTES + 1 }, u8>;
+
+type Note = String<LOCK_NOTE_BYTES, u8>;
 
 /// Copies a valid name, which always fits.
 fn name_of(text: &str) -> Name {

@@ -40,6 +40,14 @@ pub enum Rule {
     ForgetAfterDisruption,
     /// 9: a leader begins a new block of tokens with each version of the replicated state.
     CountInBlock,
+    /// 10: a lease is resumed only before its end.
+    ResumeInTime,
+    /// 10: one request at a time has a token.
+    ResumeOnce,
+    /// 11: a new leader does not say who holds a lock while it may not know all holders.
+    ReportAfterWait,
+    /// 12: a revoked lease stays in the table until it is given back, or has ended.
+    KeepRevoked,
 }
 
 impl From<Rule> for u32 {

@@ -1,14 +1,14 @@
 //! The sections of locks in a datagram. postcard encodes them, and they are checked after decoding.
 
 use heapless::Vec;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::lease::{LEASE, Stamp};
 use super::tokens::TOKEN_END;
 use crate::address::Address;
 use crate::council::Term;
-use crate::limits::{LOCK_SHOWN, LOCK_SLOTS};
-use crate::names::is_lock;
+use crate::limits::{LOCK_HOLDERS_BYTES, LOCK_SHOWN, LOCK_SLOTS};
+use crate::names::{is_lock, is_note};
 use crate::time::Duration;
 use crate::wire::{Builder, Items, PartSection, Token, kind, take};
 
@@ -87,7 +87,8 @@ impl<'a> Section<'a> {
             Self::OverviewRequest(_) => true,
             Self::Overview { request, next, locks } => {
                 *locks = Items::new(rest);
-                (*next == 0 || *next > request.first) && locks.are_all(|lock| is_lock(lock.name))
+                (*next == 0 || *next > request.first)
+                    && locks.are_all(|lock| is_lock(lock.name) && is_note(lock.note))
             }
         };
         is_valid.then_some(decoded)
@@ -110,6 +111,10 @@ pub(super) enum Operation {
     Renew,
     /// Remove the request with this number, or else the lease with this token.
     Release,
+    /// Say who holds the lock as soon as its version is another one. Revoke the leases up to the token.
+    Watch {
+        version: u64,
+    },
 }
 
 /// A request for one lock.
@@ -124,11 +129,13 @@ pub struct Item<'a> {
     pub(super) token: u64,
     /// For how long the node has waited, or held the lock.
     pub(super) ms: u64,
+    pub(super) note: &'a str,
 }
 
 impl Item<'_> {
     fn is_valid(&self) -> bool {
         is_lock(self.name)
+            && is_note(self.note)
             && (1..=LOCK_SLOTS).contains(&self.slots)
             && self.token < TOKEN_END
             && (self.token != 0 || self.operation != Operation::Renew)
@@ -165,12 +172,58 @@ pub(super) enum Answer<'a> {
     Full,
     /// The present holders have asked for another number of slots.
     OtherSlots,
+    /// The leader does not renew the lease with this token any more.
+    Revoked {
+        token: u64,
+    },
+    /// The lock has the version of the question. The leader answers again when it has another one.
+    Unchanged {
+        version: u64,
+    },
+    /// The lock has `held` holders, and `newest` is their greatest token. The question is over.
+    Holders {
+        version: u64,
+        held: u16,
+        newest: u64,
+        #[serde(borrow, serialize_with = "write_holders", deserialize_with = "read_holders")]
+        holders: Holders<'a>,
+    },
+}
+
+type Holders<'a> = Items<'a, LockHolder<'a>>;
+
+/// Other replies may follow, so the holders begin with their length in bytes.
+fn write_holders<S: Serializer>(holders: &Holders<'_>, serializer: S) -> Result<S::Ok, S::Error> {
+    if serializer.is_human_readable() {
+        return holders.serialize(serializer);
+    }
+    serializer.serialize_bytes(holders.bytes())
+}
+
+fn read_holders<'a, D: Deserializer<'a>>(deserializer: D) -> Result<Holders<'a>, D::Error> {
+    <&[u8]>::deserialize(deserializer).map(Items::new)
+}
+
+/// A holder of a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockHolder<'a> {
+    /// The address of its node.
+    pub address: Address,
+    /// Its fencing token.
+    pub token: u64,
+    /// The note that it has left; may be empty.
+    pub note: &'a str,
 }
 
 impl Answer<'_> {
     fn is_valid(&self) -> bool {
         match *self {
             Self::Granted { name, token } => is_lock(name) && (1..TOKEN_END).contains(&token),
+            Self::Holders { newest, holders, .. } => {
+                newest < TOKEN_END
+                    && holders.bytes().len() <= LOCK_HOLDERS_BYTES
+                    && holders.are_all(|it| it.token <= newest && is_note(it.note))
+            }
             _ => true,
         }
     }
@@ -212,6 +265,8 @@ pub struct LockOverview<'a> {
     pub held: u16,
     /// The number of requests that wait for the lock.
     pub queued: u16,
+    /// The note of the first holder.
+    pub note: &'a str,
     /// Up to [`LOCK_SHOWN`] holders, then as many nodes that wait. In both groups, the greatest `ms` comes first.
     pub users: Vec<LockUser, { 2 * LOCK_SHOWN }>,
 }

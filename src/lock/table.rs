@@ -1,4 +1,5 @@
-//! The leader's table of locks. Each row is a lease, or a request that waits for a lock.
+//! The leader's table of locks. Each row is a lease, or a request that waits for a lock, or the
+//! question of a watcher.
 //!
 //! A row never moves to another index. So the next leader misses no row when it gets the table page by page.
 //!
@@ -10,6 +11,7 @@ use core::num::NonZeroU16;
 use heapless::Vec;
 
 use super::lease::Stamp;
+use super::notes::{NoteId, Notes};
 use super::{Name, name_of};
 use crate::address::Address;
 use crate::council::Promise;
@@ -17,8 +19,19 @@ use crate::limits::LOCK_NAME_BYTES;
 use crate::siphash::{last_word, siphash_1_3};
 use crate::time::{Duration, Instant};
 
+/// No name of a lock has this character.
+const WATCHERS: char = '\0';
+
+/// The name under which the table has the watchers of a lock. So they are not among the rows that a grant looks at.
+pub(super) fn watchers_of(lock: &str) -> Name {
+    let mut name = name_of(lock);
+    let _ = name.push(WATCHERS);
+    name
+}
+
+/// There is room for `N` rows, with `K` different notes.
 #[derive(Debug)]
-pub(super) struct Table<const N: usize> {
+pub(super) struct Table<const N: usize, const K: usize> {
     /// The key of the hash. It is random, so that no program can choose names that collide.
     key: (u64, u64),
     /// The rows from this index on are free.
@@ -27,14 +40,17 @@ pub(super) struct Table<const N: usize> {
     free: Option<RowId>,
     /// All rows in use, ordered by their `end`. The earliest comes first.
     ends: List,
-    /// The leases whose grants still have to be sent.
-    grants: List,
+    /// The rows whose nodes still have to be told of a grant, a revocation, or other holders.
+    news: List,
+    /// The watchers, the oldest first.
+    watchers: List,
+    notes: Notes<K>,
     /// The first row of each hash chain.
     heads: [Option<RowId>; N],
     rows: [Row; N],
 }
 
-impl<const N: usize> Table<N> {
+impl<const N: usize, const K: usize> Table<N, K> {
     pub(super) const EMPTY: Self = {
         assert!(N < u16::MAX as usize, "a `RowId` has no room for so many rows");
         Self {
@@ -42,7 +58,9 @@ impl<const N: usize> Table<N> {
             used: 0,
             free: None,
             ends: List::EMPTY,
-            grants: List::EMPTY,
+            news: List::EMPTY,
+            watchers: List::EMPTY,
+            notes: Notes::EMPTY,
             heads: [None; N],
             rows: [const { Row::EMPTY }; N],
         }
@@ -61,7 +79,8 @@ impl<const N: usize> Table<N> {
         self.rows.iter_mut().take(self.used.into()).for_each(|row| *row = Row::EMPTY);
         self.heads.fill(None);
         (self.used, self.free) = (0, None);
-        (self.ends, self.grants) = (List::EMPTY, List::EMPTY);
+        (self.ends, self.news, self.watchers) = (List::EMPTY, List::EMPTY, List::EMPTY);
+        self.notes.clear();
     }
 
     pub(super) fn row(&self, id: RowId) -> &Row {
@@ -73,11 +92,11 @@ impl<const N: usize> Table<N> {
         &mut self.rows[id.index()]
     }
 
-    /// The rows in use, from this place on.
+    /// The leases and the requests, from this place on.
     pub(super) fn rows_from(&self, place: u16) -> impl Iterator<Item = (RowId, &Row)> {
         (place.saturating_sub(1)..self.used)
             .map(|index| (RowId::new(index.into()), &self.rows[usize::from(index)]))
-            .filter(|(_, row)| row.is_used())
+            .filter(|(_, row)| row.is_used() && row.watched().is_none())
     }
 
     /// The rows of this lock. Of the rows that wait, the last one has waited longest.
@@ -98,7 +117,7 @@ impl<const N: usize> Table<N> {
     }
 
     /// Adds a request that waits. Of the rows with the same `since`, it comes ahead of those that are newer. Returns
-    /// `None` if there is no room.
+    /// `None` if there is no room. A watcher makes room, because it only learns later of a change.
     pub(super) fn insert(
         &mut self,
         name: &str,
@@ -107,16 +126,18 @@ impl<const N: usize> Table<N> {
         is_newer: &dyn Fn(&Row) -> bool,
         end: Promise,
     ) -> Option<RowId> {
+        if self.free.is_none() && usize::from(self.used) == N {
+            self.remove(self.watchers.first()?);
+        }
         let id = match self.free {
             Some(id) => {
                 self.free = self.row(id).next;
                 id
             }
-            None if usize::from(self.used) < N => {
+            None => {
                 self.used += 1;
                 RowId::new(usize::from(self.used) - 1)
             }
-            None => return None,
         };
         let head = self.head_of(name);
         let first = self.first_of(name).or(self.heads[head]);
@@ -137,8 +158,24 @@ impl<const N: usize> Table<N> {
         if let Some(next) = next {
             self.rows[next.index()].previous = Some(id);
         }
+        if self.row(id).watched().is_some() {
+            self.watchers.push(&mut self.rows, id, ListKind::Watchers);
+        }
         self.extend(id, end);
         Some(id)
+    }
+
+    pub(super) fn note(&self, row: &Row) -> &str {
+        self.notes.get(row.note)
+    }
+
+    /// Returns `false` if there is no room. The row then has no note.
+    pub(super) fn set_note(&mut self, id: RowId, text: &str) -> bool {
+        let row = &mut self.rows[id.index()];
+        self.notes.remove(row.note);
+        let note = self.notes.add(text);
+        row.note = note.flatten();
+        note.is_some()
     }
 
     /// Puts the row `next` after the row `previous`. If there is no `previous`, puts it at the start of the chain.
@@ -158,7 +195,9 @@ impl<const N: usize> Table<N> {
 
     pub(super) fn remove(&mut self, id: RowId) {
         self.ends.remove(&mut self.rows, id, ListKind::Ends);
-        self.grants.remove(&mut self.rows, id, ListKind::Grants);
+        self.news.remove(&mut self.rows, id, ListKind::News);
+        self.watchers.remove(&mut self.rows, id, ListKind::Watchers);
+        self.notes.remove(self.row(id).note);
         let Row { ref name, previous, next, .. } = self.rows[id.index()];
         self.chain(self.head_of(name), previous, next);
         if let Some(next) = next {
@@ -171,17 +210,26 @@ impl<const N: usize> Table<N> {
         self.ends.first()
     }
 
-    /// Notes that the grant of this lease has to be sent to the holder.
-    pub(super) fn queue_grant(&mut self, id: RowId) {
-        self.grants.push(&mut self.rows, id, ListKind::Grants);
+    /// Notes that the node of this row has to be told of its state.
+    pub(super) fn queue_news(&mut self, id: RowId) {
+        self.news.push(&mut self.rows, id, ListKind::News);
     }
 
-    pub(super) const fn first_queued_grant(&self) -> Option<RowId> {
-        self.grants.first()
+    /// Call this when the holders of a lock have changed.
+    pub(super) fn tell_watchers(&mut self, lock: &str) {
+        let mut next = self.watchers.first().and_then(|_| self.first_of(&watchers_of(lock)));
+        while let Some(id) = next {
+            next = self.next_of(id);
+            self.queue_news(id);
+        }
     }
 
-    pub(super) fn note_grant_sent(&mut self, id: RowId) {
-        self.grants.remove(&mut self.rows, id, ListKind::Grants);
+    pub(super) const fn first_news(&self) -> Option<RowId> {
+        self.news.first()
+    }
+
+    pub(super) fn note_news_sent(&mut self, id: RowId) {
+        self.news.remove(&mut self.rows, id, ListKind::News);
     }
 
     /// The index in `heads` of the hash chain for this name.
@@ -220,8 +268,8 @@ impl RowId {
 enum ListKind {
     /// All rows in use, ordered by their `end`. The earliest comes first.
     Ends,
-    /// Leases whose grants still have to be sent to the holders.
-    Grants,
+    News,
+    Watchers,
 }
 
 /// The neighbours in a list.
@@ -249,12 +297,15 @@ pub(super) struct Row {
     pub(super) slots: u16,
     /// The fencing token of the lease; 0 = the request still waits.
     pub(super) token: u64,
+    /// The leader does not renew the lease (rule 12).
+    pub(super) is_revoked: bool,
+    note: NoteId,
     /// When the lease was granted, or the node began to wait.
     pub(super) since: Since,
     /// When the leader removes the row, unless the node asks again or renews the lease.
     pub(super) end: Promise,
     /// The neighbours in each list. The index is the [`ListKind`] of the list.
-    links: [Link; 2],
+    links: [Link; 3],
     /// The neighbours in the hash chain. For a free row, `next` is the next free one.
     previous: Option<RowId>,
     next: Option<RowId>,
@@ -268,15 +319,22 @@ impl Row {
         stamp: Stamp::NONE,
         slots: 0,
         token: 0,
+        is_revoked: false,
+        note: None,
         since: Since::NONE,
         end: Promise::NONE,
-        links: [Link::NONE; 2],
+        links: [Link::NONE; 3],
         previous: None,
         next: None,
     };
 
     pub(super) fn is_used(&self) -> bool {
         self.slots != 0
+    }
+
+    /// For a watcher, the name of its lock.
+    pub(super) fn watched(&self) -> Option<&str> {
+        self.name.strip_suffix(WATCHERS)
     }
 
     pub(super) fn is_held(&self) -> bool {

@@ -9,23 +9,29 @@ use crate::time::Instant;
 use crate::wire::Outgoing;
 
 /// A node and its locks.
-pub type WithLocks<'a, const N: usize, const L: usize, const M: usize> =
-    WithParts<'a, N, &'a mut Locks<L, M>>;
+pub type WithLocks<
+    'a,
+    const N: usize,
+    const L: usize,
+    const M: usize,
+    const K: usize = L,
+    const W: usize = 0,
+> = WithParts<'a, N, &'a mut Locks<L, M, K, W>>;
 
 impl<const N: usize> Node<N> {
     /// This node with locks.
-    pub const fn with_locks<'a, const L: usize, const M: usize>(
+    pub const fn with_locks<'a, const L: usize, const M: usize, const K: usize, const W: usize>(
         &'a mut self,
-        locks: &'a mut Locks<L, M>,
-    ) -> WithLocks<'a, N, L, M> {
+        locks: &'a mut Locks<L, M, K, W>,
+    ) -> WithLocks<'a, N, L, M, K, W> {
         WithParts { node: self, parts: locks }
     }
 
     /// This node's claim to lead, if it has one.
-    fn claim<const L: usize, const M: usize>(
+    fn claim<const L: usize, const M: usize, const K: usize, const W: usize>(
         &self,
         now: &Now,
-        locks: &Locks<L, M>,
+        locks: &Locks<L, M, K, W>,
     ) -> Option<Claim> {
         let kernel = self.kernel();
         kernel.lease(now).ok()?;
@@ -34,7 +40,11 @@ impl<const N: usize> Node<N> {
     }
 
     /// Tells the locks which node leads, and handles their expired timers.
-    fn update_locks<const L: usize, const M: usize>(&self, now: Instant, locks: &mut Locks<L, M>) {
+    fn update_locks<const L: usize, const M: usize, const K: usize, const W: usize>(
+        &self,
+        now: Instant,
+        locks: &mut Locks<L, M, K, W>,
+    ) {
         locks.follow_council(self.record().council.id);
         let clocks = self.clocks(now);
         let claim = self.claim(&clocks, locks);
@@ -42,7 +52,9 @@ impl<const N: usize> Node<N> {
     }
 }
 
-impl<const N: usize, const L: usize, const M: usize> Part<N> for &mut Locks<L, M> {
+impl<const N: usize, const L: usize, const M: usize, const K: usize, const W: usize> Part<N>
+    for &mut Locks<L, M, K, W>
+{
     fn handle_sections(&mut self, node: &mut Node<N>, now: Instant, received: &FromMember<'_>) {
         let mut sections = received.sections.of_part(crate::wire::kind::LOCKS).peekable();
         if sections.peek().is_none() {

@@ -95,7 +95,10 @@ impl Judge {
     pub(crate) fn count_event(&mut self, event: LockEvent) {
         let coverage = &mut self.coverage;
         *match event {
-            LockEvent::Queued(_) | LockEvent::Delayed => return,
+            LockEvent::Queued(_)
+            | LockEvent::Delayed
+            | LockEvent::Revoked
+            | LockEvent::Answered(_) => return,
             LockEvent::Granted(_) => &mut coverage.granted,
             LockEvent::Lost => &mut coverage.lost,
             LockEvent::Refused(_) => &mut coverage.refused,

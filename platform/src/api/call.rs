@@ -26,7 +26,7 @@ pub(super) type Outcome<T = ()> = Result<T, Refused>;
 
 /// The decoded arguments of a request.
 #[derive(Default)]
-pub(super) struct Arguments<'a>(heapless::Vec<(&'a str, &'a str), 8>);
+pub(super) struct Arguments<'a>(heapless::Vec<(&'a str, &'a str), 10>);
 
 impl<'a> Arguments<'a> {
     /// Reads the query. `known` has the names that it may have, with spaces between them. `in_path` is the part of the

@@ -55,9 +55,11 @@ fn endpoints<'e, 'a: 'e, const N: usize>() -> &'e [Endpoint<Api<'a, N>>] {
         row(Change, "/v1/recover force", council::recover),
         row(Read, "/v1/locks", locks::list),
         row(Read, "/v1/locks/* token", locks::check),
-        row(Take, "/v1/locks/* slots wait ttl hold request", locks::take),
+        row(Take, "/v1/locks/* slots wait ttl hold request note at_least resume until", locks::take),
         row(Change, "/v1/locks/*/renew token", locks::check),
         row(Release, "/v1/locks/* token", locks::release),
+        row(Read, "/v1/locks/*/holders after wait", locks::holders),
+        row(Release, "/v1/locks/*/holders", locks::unlock),
         row(Message, "/v1/send timeout", messages::send),
         row(Message, "/v1/broadcast timeout tag", messages::broadcast),
         row(Receive, "/v1/inbox kind wait", messages::receive),
@@ -76,7 +78,7 @@ fn endpoints<'e, 'a: 'e, const N: usize>() -> &'e [Endpoint<Api<'a, N>>] {
         row(Change, "/v1/tags set hold remove", members::change_tags),
         row(Change, "/v1/log level", status::change_log),
         row(Monitor, "/healthz", status::health),
-        row(Monitor, "/readyz leader leads", status::readiness),
+        row(Monitor, "/readyz leader leads holds", status::readiness),
     ] }
 }
 

@@ -1,4 +1,6 @@
-//! `/v1/locks`: clients take, renew, release and list locks.
+//! `/v1/locks`: clients take, renew, release, watch, revoke and list locks.
+
+use core::ops::RangeInclusive;
 
 use midge::limits::{LOCK_SHOWN, LOCK_SLOTS};
 use midge::lock::{LockOverview, Overview};
@@ -9,11 +11,15 @@ use serde::{Serialize, Serializer};
 use super::call::{Call, Outcome};
 use super::{Api, UNIX, types};
 use crate::http::{Cursor, SLOTS, StatusCode, Topic, Verb};
-use crate::services::locks::{Holding, Progress, REQUEST_BYTES, Ticket, WAITERS, Wanted};
-use crate::services::refusal::{Refusal, check_leader};
+use crate::services::locks::{
+    Holding, Progress, REQUEST_BYTES, REVOKED, Reading, Step, Ticket, Unlocking, WAITERS, Wanted,
+};
+use crate::services::refusal::{Refusal, check_leader, check_running};
 use crate::sys::json::{Text, Texts};
 
 const _: () = assert!(SLOTS <= WAITERS, "each slot of the server may wait for a lock");
+
+const NUMBERS: RangeInclusive<u64> = 0..=(1 << 53) - 1;
 
 const DEFAULT_TTL: Duration = Duration::from_secs(10);
 
@@ -29,7 +35,22 @@ pub(super) fn take<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>
     let name = call.required("name")?;
     if call.is_new {
         let ttl = call.seconds("ttl", 100..=3_600_000, "from 0.1 to 3600")?.unwrap_or(DEFAULT_TTL);
+        let at_least =
+            call.seconds("at_least", 0..=u64::MAX, "such as 30 or 0.5, at most a year")?;
+        let resume = match (call.number("resume", NUMBERS)?, call.number("until", NUMBERS)?) {
+            (Some(token), Some(until)) => Some((token, Instant::from_micros(until))),
+            (None, None) => None,
+            _ => {
+                return Err(call.invalid(
+                    "resume",
+                    &"give the token with until, both from the last answer about the lock",
+                ));
+            }
+        };
         let wanted = Wanted {
+            note: call.get("note").unwrap_or_default(),
+            at_least: at_least.unwrap_or(Duration::ZERO),
+            resume,
             name,
             slots: call.number("slots", 1..=LOCK_SLOTS.into())?.unwrap_or(1) as u16,
             request: call.get("request").unwrap_or_default(),
@@ -50,7 +71,11 @@ pub(super) fn take<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>
     let (ticket, now) = (Ticket(call.cursor.at), api.clocks());
     call.reply.wait_for(Topic::Own);
     if call.cursor.kind == BEGUN {
-        let Err(why) = api.locks.held(&now, ticket) else { return call.wait(Instant::FAR_FUTURE) };
+        let why = match api.locks.held(&now, ticket) {
+            Ok(held) if held.is_revoked => REVOKED,
+            Ok(_) => return call.wait(Instant::FAR_FUTURE),
+            Err(why) => why,
+        };
         let text = why.text();
         let error = types::Error::new(why.cause.into(), &text);
         call.line(&error, &error);
@@ -68,7 +93,8 @@ pub(super) fn take<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>
             call.reply.set_cursor_if_unsent(call.cursor);
             write_held(call, name, &held)?;
             call.cursor.kind = BEGUN;
-            if held.has_ttl { Ok(()) } else { call.wait(Instant::FAR_FUTURE) }
+            let next = if held.is_revoked { api.now } else { Instant::FAR_FUTURE };
+            if held.has_ttl { Ok(()) } else { call.wait(next) }
         }
     }
 }
@@ -78,20 +104,28 @@ pub(super) fn abandon<const N: usize>(api: &mut Api<'_, N>, cursor: Cursor) {
 }
 
 fn write_held(call: &mut Call<'_, '_>, name: &str, held: &Holding) -> Outcome {
-    let (slots, left_ms) = (held.slots.into(), held.left.as_millis());
-    let answer = types::HeldLock { name: Text::Of(&name), slots, token: held.token, left_ms };
+    let answer = types::HeldLock {
+        name: Text::Of(&name),
+        slots: held.slots.into(),
+        token: held.token,
+        left_ms: held.left.as_millis(),
+        until: held.until.as_micros(),
+        revoked: held.is_revoked,
+    };
     call.answer(&answer, &answer)
 }
 
 fn name_and_token<'c>(call: &mut Call<'c, '_>) -> Outcome<(&'c str, u64)> {
     call.required("token")?;
-    Ok((call.required("name")?, call.number("token", 0..=(1 << 53) - 1)?.unwrap_or(0)))
+    Ok((call.required("name")?, call.number("token", NUMBERS)?.unwrap_or(0)))
 }
 
 /// Answers whether a client of this agent still holds the lock. `POST` also renews it.
 pub(super) fn check<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
     let (name, token) = name_and_token(call)?;
     let held = api.locks.check(&api.clocks(), name, token, call.request.verb == Verb::Post);
+    // An agent that leaves drops its leases, but the next one can resume them.
+    let held = held.or_else(|why| check_running(api.node).and(Err(why)));
     let held = held.map_err(|why| api.refuse(call, &why))?;
     write_held(call, name, &held)
 }
@@ -107,15 +141,102 @@ pub(super) fn release<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, 
     call.answer(&types::ReleasedLock { name: Text::Of(&name), token, released }, &text)
 }
 
+/// Clients over TCP must not make this node ask another one.
+fn check_asker<const N: usize>(api: &Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    if call.request.listener != UNIX && !matches!(api.leadership().valid, Validity::Yes(_)) {
+        let why = "over TCP, only the leader lists locks; ask it, or use the Unix socket";
+        return Err(call.refuse(StatusCode::Forbidden, &why));
+    }
+    Ok(())
+}
+
+/// In the cursor, `at` is when the client asked.
+pub(super) fn holders<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let name = call.required("name")?;
+    let after = call.get("after").map(|text| u64::from_str_radix(text, 16)).transpose();
+    let after =
+        after.map_err(|_| call.invalid("after", &"give the version of an earlier answer"))?;
+    let wait = call.time_to_wait()?;
+    if call.is_new {
+        check_asker(api, call)?;
+        if wait.is_some() {
+            call.required("after")?;
+            call.need_place()?;
+        }
+        call.cursor.at = api.now.as_micros();
+    }
+    let since = Instant::from_micros(call.cursor.at);
+    let reading = Reading { after, wait: wait.unwrap_or(Duration::ZERO), since };
+    let (now, waiter) = (api.clocks(), Some(call.reply.slot().0));
+    let watch = match api.locks.holders(api.node, &now, name, &reading, waiter) {
+        Ok(Step::Done(watch)) => watch,
+        Ok(Step::Waits(until)) => {
+            call.reply.wait_for(Topic::Own);
+            return call.wait(until);
+        }
+        Err(why) => return Err(api.refuse(call, &why)),
+    };
+    let version = format_args!("{:016x}", watch.version());
+    let head = types::Holders {
+        name: Text::Of(&name),
+        version: Text::Of(&version),
+        held: watch.held.into(),
+        holders: Texts::default(),
+    };
+    if call.is_text {
+        call.begin(StatusCode::Ok);
+    } else {
+        call.begin_list(&head, &"");
+    }
+    let mut more = watch.held;
+    for holder in watch.holders() {
+        let node = api.node.member(holder.address).map_or("", |member| member.name);
+        let (node, addr, note) =
+            (Text::unless_empty(&node), Text::Of(&holder.address), Text::Of(&holder.note));
+        let token = holder.token;
+        call.item(
+            &types::Holder { token, node, addr, note },
+            &format_args!("{node:21} {addr:21} {token} {note}"),
+        );
+        more = more.saturating_sub(1);
+    }
+    match (watch.held, more) {
+        (0, _) => call.end_list(format_args!("(nobody holds the lock)\n")),
+        (_, 0) => call.end_list(format_args!("")),
+        _ => call.end_list(format_args!("({more} more hold it)\n")),
+    }
+}
+
+/// In the cursor, `number` and `at` are the fields of the [`Unlocking`].
+pub(super) fn unlock<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let name = call.required("name")?;
+    if call.is_new {
+        call.need_place()?;
+        call.cursor.at = api.now.as_micros();
+    }
+    let mut unlocking = match call.cursor {
+        Cursor { number: 0, at, .. } => Unlocking::Asks(Instant::from_micros(at)),
+        Cursor { number, at, .. } => Unlocking::Revokes { count: number as u16, newest: at },
+    };
+    let step =
+        api.locks.unlock(api.node, &api.clocks(), name, &mut unlocking, Some(call.reply.slot().0));
+    if let Unlocking::Revokes { count, newest } = unlocking {
+        (call.cursor.number, call.cursor.at) = (count.into(), newest);
+    }
+    call.reply.wait_for(Topic::Own);
+    match step.map_err(|why| api.refuse(call, &why))? {
+        Step::Waits(until) => call.wait(until),
+        Step::Done(count) => call
+            .answer(&types::Unlocked { name: Text::Of(&name), revoked: count.into() }, &"unlocked"),
+    }
+}
+
 /// The leader has the list, and sends it in pages. In the cursor, `at` is where its next page begins, and `number` the
 /// token of the request for that page; 0 before the request.
 pub(super) fn list<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
     let leadership = api.leadership();
     if call.is_new {
-        if call.request.listener != UNIX && !matches!(leadership.valid, Validity::Yes(_)) {
-            let why = "over TCP, only the leader lists locks; ask it, or use the Unix socket";
-            return Err(call.refuse(StatusCode::Forbidden, &why));
-        }
+        check_asker(api, call)?;
         check_leader(api.node, &api.clocks()).map_err(|why| api.refuse(call, &why))?;
     }
     let token = Token(call.cursor.number.to_le_bytes());
@@ -169,6 +290,7 @@ fn write_lock<const N: usize>(api: &Api<'_, N>, call: &mut Call<'_, '_>, lock: &
             slots: lock.slots.into(),
             held: lock.held.into(),
             queued: lock.queued.into(),
+            note: Text::Of(&lock.note),
             holders: users(true),
             waiting: users(false),
         };

@@ -317,9 +317,12 @@ pub(super) fn readiness<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_
         Validity::Unknown => has_to_lead,
         Validity::No => has_to_lead || needs_leader,
     };
+    let lacks_lock = call.get("holds").is_some_and(|name| !api.locks.is_held(&api.clocks(), name));
     let (status, voting) = (api.node.status(), api.voting);
     let why = if status.leaving {
         "leaving"
+    } else if lacks_lock {
+        "no client of this agent holds the lock"
     } else if api.ready && is_unfit {
         return Err(call.refuse(StatusCode::NotReady, &api.summary()));
     } else if api.ready {

@@ -214,11 +214,13 @@ pub(crate) struct HeldLock<'a> {
     pub(crate) slots: u64,
     pub(crate) token: u64,
     pub(crate) left_ms: u64,
+    pub(crate) until: u64,
+    pub(crate) revoked: bool,
 }
 
 impl Display for HeldLock<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, slots, token, left_ms } = self;
+        let Self { name, slots, token, left_ms, .. } = self;
         write!(
             f,
             "name         {name}\n\
@@ -237,6 +239,33 @@ pub(super) struct ReleasedLock<'a> {
     pub(super) released: bool,
 }
 
+/// `GET /v1/locks/NAME/holders`: the items are [`Holder`].
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Holders<'a> {
+    #[serde(skip_deserializing)]
+    pub(crate) name: Text<'a>,
+    #[serde(borrow)]
+    pub(crate) version: Text<'a>,
+    pub(crate) held: u64,
+    #[serde(skip_deserializing)]
+    pub(crate) holders: Texts<'a>,
+}
+
+#[derive(Serialize)]
+pub(super) struct Holder<'a> {
+    pub(super) token: u64,
+    pub(super) node: Text<'a>,
+    pub(super) addr: Text<'a>,
+    pub(super) note: Text<'a>,
+}
+
+/// `DELETE /v1/locks/NAME/holders`
+#[derive(Serialize)]
+pub(super) struct Unlocked<'a> {
+    pub(super) name: Text<'a>,
+    pub(super) revoked: u64,
+}
+
 /// `GET /v1/locks`: the items are [`Lock`], and [`LocksEnd`] follows them.
 #[derive(Serialize)]
 pub(super) struct Locks<'a> {
@@ -251,6 +280,7 @@ pub(super) struct Lock<'a, U> {
     pub(super) slots: u64,
     pub(super) held: u64,
     pub(super) queued: u64,
+    pub(super) note: Text<'a>,
     pub(super) holders: U,
     pub(super) waiting: U,
 }

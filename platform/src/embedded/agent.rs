@@ -10,6 +10,7 @@ use super::builder::Builder;
 use super::error::{Halted, TagError};
 use super::events::Events;
 use super::handler::{self, Handler, Message, Unanswered};
+use super::holders::{HoldersRequest, Unlock};
 use super::job::Job;
 use super::lease::Lease;
 use super::lock::LockRequest;
@@ -92,6 +93,27 @@ impl Agent {
     /// allows more.
     pub fn lock(&self, name: impl Into<String>) -> LockRequest {
         LockRequest::new(Arc::clone(&self.0), name.into())
+    }
+
+    /// Asks who holds a lock. [`HoldersRequest::after`] waits for a change.
+    ///
+    /// ```no_run
+    /// # fn example(agent: &midge_agent::Agent) -> Result<(), midge_agent::LockError> {
+    /// let mut known = agent.holders("primary").wait()?;
+    /// loop {
+    ///     println!("{:?}", known.holders.first().map(|holder| &holder.note));
+    ///     known = agent.holders("primary").after(known.version, std::time::Duration::MAX).wait()?;
+    /// }
+    /// # }
+    /// ```
+    pub fn holders(&self, name: impl Into<String>) -> HoldersRequest {
+        HoldersRequest::new(Arc::clone(&self.0), name.into())
+    }
+
+    /// Takes a lock from its present holders, on whichever node they are. They learn of it at once. The lock passes on
+    /// when they have released it, or after about 5 s.
+    pub fn unlock(&self, name: impl Into<String>) -> Unlock {
+        Unlock::new(Arc::clone(&self.0), name.into())
     }
 
     /// A message of up to 16 KiB to the leader, which may be this node. On the leader, the function that was set with

@@ -159,8 +159,8 @@ pub enum LockError {
     /// There is no leader that grants locks, or the leader has not answered. The error is the same if the agent got the
     /// lock, but lost it before the program could use it.
     NoLeader(String),
-    /// The name or the number of [slots](super::LockRequest::slots) is not allowed, or the present holders of the lock
-    /// use a different number of slots.
+    /// The name, the note or the number of [slots](super::LockRequest::slots) is not allowed, or the present holders of
+    /// the lock use a different number of slots.
     Invalid(String),
     /// The agent or the leader has no room for another lock.
     Full(String),

@@ -10,6 +10,10 @@ use super::waiting::{Pending, block_on};
 
 const LONGEST_WAIT: Duration = Duration::from_secs(365 * 24 * 3_600);
 
+pub(super) fn at_most_a_year(time: Duration) -> midge::Duration {
+    midge::Duration::from_micros(time.min(LONGEST_WAIT).as_micros() as u64)
+}
+
 /// A request for a lock. To send it, call [`wait`](Self::wait), or `.await` it.
 #[derive(Clone, Debug)]
 #[must_use = "call `wait`, or `.await` it"]
@@ -17,16 +21,30 @@ pub struct LockRequest {
     shared: Arc<Shared>,
     name: String,
     slots: u16,
+    note: String,
+    at_least: Duration,
 }
 
 impl LockRequest {
     pub(super) fn new(shared: Arc<Shared>, name: String) -> Self {
-        Self { shared, name, slots: 1 }
+        Self { shared, name, slots: 1, note: String::new(), at_least: Duration::ZERO }
     }
 
     /// Sets how many programs can hold the lock at the same time; 1 by default. All programs must give the same number.
     pub fn slots(self, slots: u16) -> Self {
         Self { slots, ..self }
+    }
+
+    /// Leaves a note with the lock, such as the address of a service: up to 128 bytes without control characters.
+    /// [`Agent::holders`](super::Agent::holders) reads it on any node.
+    pub fn note(self, note: impl Into<String>) -> Self {
+        Self { note: note.into(), ..self }
+    }
+
+    /// The agent keeps the lock for this long from the grant, even if the program drops it earlier. So a short job that
+    /// several nodes start at about the same time runs once. This needs a lock with one slot.
+    pub fn at_least(self, time: Duration) -> Self {
+        Self { at_least: time, ..self }
     }
 
     /// Waits for the lock, for `time` at most. If `time` is zero, the request only tries once.
@@ -40,11 +58,11 @@ impl LockRequest {
     /// Like [`wait`](Self::wait), but for `.await`. Without this call, `.await` waits for a year at most.
     /// Dropping the future ends the request.
     pub fn within(self, time: Duration) -> Pending<Result<Lock, LockError>> {
-        let wait = midge::Duration::from_micros(time.min(LONGEST_WAIT).as_micros() as u64);
-        let Self { shared, name, slots } = self;
+        let Self { shared, name, slots, note, at_least } = self;
+        let (wait, at_least) = (at_most_a_year(time), at_most_a_year(at_least));
         let mut number = 0;
         if let Some(mut state) = shared.state() {
-            number = state.locks.add(LockState::Wanted { name, slots, wait });
+            number = state.locks.add(LockState::Wanted { name, slots, note, at_least, wait });
             drop(state);
             shared.wake_loop();
         }
@@ -68,7 +86,8 @@ impl IntoFuture for LockRequest {
 
 /// A lock that the program holds. To release the lock, drop this value.
 ///
-/// The program loses the lock if the agent does not reach a leader for some seconds. [`Lease`](super::Lease) says how
+/// The program loses the lock if the agent does not reach a leader for some seconds, or by
+/// [`Agent::unlock`](super::Agent::unlock). [`Lease`](super::Lease) says how
 /// to use the fencing [`token`](Self::token).
 #[derive(Debug)]
 #[must_use = "the lock is released when this is dropped"]

@@ -9,6 +9,7 @@ use midge::{Address, Duration, Instant, Validity};
 
 use super::claim_store::{ClaimStore, Function};
 use super::error::LockError;
+use super::holders::follow_questions;
 use super::loop_messages::{Listening, follow_calls, send_reactions};
 use super::member::{Event, Member};
 use super::shared::{Certainty, Ending, LockState, Shared, State};
@@ -206,10 +207,13 @@ impl LoopSide {
         lock: &mut LockState,
     ) -> Option<LockState> {
         match lock {
-            LockState::Wanted { name, slots, wait } => {
+            LockState::Wanted { name, slots, note, at_least, wait } => {
                 let wanted = Wanted {
                     name,
                     slots: *slots,
+                    note,
+                    at_least: *at_least,
+                    resume: None,
                     request: "",
                     wait: *wait,
                     ttl: None,
@@ -239,7 +243,10 @@ impl LoopSide {
                 let Some(renewed) = self.watch_lock(api, *ticket) else {
                     return Some(LockState::Lost);
                 };
-                // The program still holds the lock, so no waiting thread has to wake.
+                if renewed.until < held.until && renewed.left().is_zero() {
+                    return Some(LockState::Held(*ticket, renewed));
+                }
+                // The program holds the lock as before, so no waiting thread has to wake.
                 *held = renewed;
                 None
             }
@@ -260,7 +267,9 @@ impl LoopSide {
         let held = api.locks.held(&api.clocks(), connection).ok()?;
         let (token, left) = (held.token, held.left);
         self.due = self.due.min(now + left.min(LOCK_INTERVAL));
-        Some(Certainty { token, until: now + left, slept_ns })
+        // A revoked lock counts as lost. It passes on when the program drops it, or when its lease ends.
+        let until = if held.is_revoked { Instant::ZERO } else { now + left };
+        Some(Certainty { token, until, slept_ns })
     }
 
     fn serve(&mut self, api: &mut Api<'_, CAPACITY>) {
@@ -276,6 +285,7 @@ impl LoopSide {
         has_changed |= std::mem::replace(&mut state.lacks_claim_store, lacks_store) != lacks_store;
         has_changed |= self.renew_lease(api, &mut state);
         has_changed |= self.follow_locks(api, &mut state);
+        has_changed |= follow_questions(api, &mut state, &mut self.due);
         has_changed |= follow_calls(api, &mut state);
         self.due = self.due.min(send_reactions(api, &mut state));
         has_changed |= self.listening.give_messages(api, &mut state);
@@ -386,7 +396,7 @@ fn add_event(events: &Events, record: &EventRecord, state: &mut State) {
     }
 }
 
-fn refusal(api: &Api<'_, CAPACITY>, why: &refusal::Refusal) -> LockError {
+pub(super) fn refusal(api: &Api<'_, CAPACITY>, why: &refusal::Refusal) -> LockError {
     let text = api.explain(why);
     match why.cause {
         Cause::Held => LockError::Held(text),

@@ -14,6 +14,7 @@ use nix::sys::eventfd::{EfdFlags, EventFd};
 
 use super::error::{Halted, LockError, StartError};
 use super::handler::{Answerer, Reacted};
+use super::holders::Question;
 use super::member::{Event, Member};
 use super::numbered::Numbered;
 use super::request::Call;
@@ -93,6 +94,8 @@ pub(super) enum LockState {
     Wanted {
         name: String,
         slots: u16,
+        note: String,
+        at_least: midge::Duration,
         wait: midge::Duration,
     },
     /// The loop has asked for the lock.
@@ -131,6 +134,7 @@ pub(super) struct State {
     /// When each job for the leader was started, until it has ended for good.
     pub(super) jobs: Numbered<midge::Instant>,
     pub(super) locks: Numbered<LockState>,
+    pub(super) questions: Numbered<Question>,
     /// The messages that the program sends.
     pub(super) calls: Numbered<Call>,
     /// One handler for messages to the leader, and one for broadcasts.
@@ -218,6 +222,7 @@ impl Shared {
                 tag_changes: Vec::new(),
                 jobs: Numbered::new(),
                 locks: Numbered::new(),
+                questions: Numbered::new(),
                 calls: Numbered::new(),
                 handlers: Default::default(),
                 reactions: Vec::new(),

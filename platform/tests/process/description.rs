@@ -306,7 +306,7 @@ fn answers_are_as_described() {
     };
 
     let lock = eventually("the leader grants locks", || {
-        let answer = check(&second, "PUT /v1/locks/a?ttl=60");
+        let answer = check(&second, "PUT /v1/locks/a?ttl=60&note=here");
         answer.json()["token"].as_u64().ok_or_else(|| answer.text())
     });
     let waiting = third.clone();
@@ -342,7 +342,10 @@ fn answers_are_as_described() {
     check(&third, "GET /v1/events?since=0");
     check(&second, &format!("GET /v1/locks/a?token={lock}"));
     check(&second, &format!("POST /v1/locks/a/renew?token={lock}"));
+    check(&third, "GET /v1/locks/a/holders");
     check(&second, &format!("DELETE /v1/locks/a?token={lock}"));
+    check(&second, "PUT /v1/locks/b?ttl=2");
+    check(&third, "DELETE /v1/locks/b/holders");
     check(&second, &format!("POST /v1/join?addr={}", council.agents[leader].addr()));
 
     // On two nodes, a program answers messages. The third node has no such program.

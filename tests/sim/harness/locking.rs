@@ -132,7 +132,10 @@ impl World {
         let Some(locks) = locks else { return };
         while let Some((id, event)) = locks.poll_event() {
             match event {
-                LockEvent::Queued(_) | LockEvent::Delayed => {}
+                LockEvent::Queued(_)
+                | LockEvent::Delayed
+                | LockEvent::Revoked
+                | LockEvent::Answered(_) => {}
                 LockEvent::Granted(_) => self.locks.granted += 1,
                 LockEvent::Lost | LockEvent::Refused(_) => {
                     self.locks.open.retain(|it| (it.process, it.id) != (process, id));

@@ -152,7 +152,8 @@ mod tests {
     use crate::sys::socket::SocketPaths;
 
     /// The name of the lock looks like a token, but is none.
-    const GRANTED: &str = r#"{"slots":1,"token":7,"left_ms":4900,"name":"\"token\":9,"}"#;
+    const GRANTED: &str =
+        r#"{"slots":1,"token":7,"left_ms":4900,"until":1,"revoked":false,"name":"\"token\":9,"}"#;
 
     #[test]
     fn answers_of_the_agent_decide_the_lease() {

@@ -4,16 +4,20 @@
 //! A door calls [`Locks::take`], and then [`Locks::follow`] whenever the request has changed or its time is over. It
 //! calls [`Locks::abandon`] when its client goes away.
 
+mod holders;
+
 use core::mem;
 
 use heapless::{Deque, String, Vec};
 use midge::council::Now;
 use midge::limits::LOCK_NAME_BYTES;
-use midge::lock::{self, AcquireError, LockEvent, LockId};
+use midge::lock::{self, AcquireError, Ask, LockEvent, LockId, Mode};
 use midge::{Address, Duration, Instant, Node};
 
 use super::refusal::{Cause, Refusal, check_leader, check_running};
 use crate::sys::os;
+
+pub(crate) use holders::{Reading, Step, Unlocking};
 
 /// While this node leads, it has room for this many leases and waiting requests of the whole cluster. Tests have less
 /// room, because they have many nodes in one process.
@@ -25,8 +29,14 @@ pub(crate) const OWN: usize = if cfg!(test) { 100 } else { 1_024 };
 /// How many different values [`Wanted::waiter`] may have.
 pub(crate) const WAITERS: usize = 4_096;
 
+/// How many different notes the table has room for.
+const NOTES: usize = if cfg!(test) { 8 } else { 4_096 };
+
+/// The most locks that the clients of one agent can watch at the same time.
+pub(crate) const WATCHES: usize = if cfg!(test) { 8 } else { 640 };
+
 /// The core also has requests that no client has any more, until the leader has confirmed their release.
-pub(crate) type Core = lock::Locks<TABLE, { OWN + OWN / 16 }>;
+pub(crate) type Core = lock::Locks<TABLE, { OWN + OWN / 16 + WATCHES }, NOTES, WATCHES>;
 
 /// The longest [`Wanted::request`], in bytes.
 pub(crate) const REQUEST_BYTES: usize = 64;
@@ -45,6 +55,8 @@ pub(crate) const WRONG_NAME: &str =
 pub(crate) const WRONG_SLOTS: &str = "slots is a number from 1 to 1024";
 
 const LOST: Refusal = Refusal::new(Cause::Lost, "this node has lost the lock");
+pub(crate) const REVOKED: Refusal =
+    Refusal::new(Cause::Lost, "the lock was taken away with midge unlock");
 const REPEATED: Refusal =
     Refusal::new(Cause::Conflict, "another connection has repeated this request");
 const DELAYED: Refusal =
@@ -55,6 +67,11 @@ const DELAYED: Refusal =
 pub(crate) struct Wanted<'a> {
     pub(crate) name: &'a str,
     pub(crate) slots: u16,
+    pub(crate) note: &'a str,
+    /// The agent keeps the lock for this long from the grant, even without the client.
+    pub(crate) at_least: Duration,
+    /// The token and the [`Holding::until`] of a lock that the client got before the agent restarted.
+    pub(crate) resume: Option<(u64, Instant)>,
     /// A text by which the agent recognises a repeated request; empty if there is none.
     pub(crate) request: &'a str,
     /// With zero, the leader grants or refuses the lock at once.
@@ -97,6 +114,10 @@ pub(crate) struct Holding {
     pub(crate) token: u64,
     /// For how long the client certainly still holds the lock, even if nobody renews it.
     pub(crate) left: Duration,
+    /// When `left` is over. The clock goes on while the agent restarts.
+    pub(crate) until: Instant,
+    /// Nobody renews the lock any more. The client should end its work, and release it.
+    pub(crate) is_revoked: bool,
     /// Without a `ttl`, the client holds the lock until it goes away.
     pub(crate) has_ttl: bool,
 }
@@ -147,6 +168,15 @@ struct Client {
     since: Instant,
     /// When the agent gives the lock back, unless the client renews it.
     expires: Instant,
+    at_least: Duration,
+    /// When `at_least` is over.
+    kept_until: Instant,
+    /// The token of the lease that the client resumes, or 0.
+    resumes: u64,
+    /// The client relies on that lease until this instant, even if it gives up this request.
+    promised: Instant,
+    /// The client is gone, and the agent keeps the lock until it `expires`.
+    is_gone: bool,
 }
 
 impl Client {
@@ -173,6 +203,7 @@ pub(crate) struct Locks {
     reported_in: (u64, u32),
     /// The waiters whose requests have changed.
     changed: Vec<u16, WAITERS>,
+    watchers: Vec<holders::Watcher, WAITERS>,
 }
 
 impl Locks {
@@ -188,6 +219,7 @@ impl Locks {
         reports: Deque::new(),
         reported_in: (0, 0),
         changed: Vec::new(),
+        watchers: Vec::new(),
     };
 
     /// Forgets all locks, because the node starts at the address `own`. `entropy` has to be random.
@@ -217,10 +249,24 @@ impl Locks {
         wanted: &Wanted<'_>,
     ) -> Result<Ticket, Refusal> {
         check_running(node)?;
-        let Wanted { name, slots, request, wait, ttl, waiter } = *wanted;
-        let tries_once = wait == Duration::ZERO;
-        let until = now + if tries_once { LEADER_TIMEOUT } else { wait };
-        let is_same = |it: &Client| it.request == request && it.name == name && it.slots == slots;
+        let Wanted { name, slots, note, at_least, resume, request, wait, ttl, waiter } = *wanted;
+        if at_least > Duration::ZERO && slots > 1 {
+            let why = "a lock with several slots cannot be kept for a least time: others would take the free slots";
+            return Err(Refusal::new(Cause::Invalid, why));
+        }
+        let (mode, wait) = match resume {
+            // The request ends with its lease.
+            Some((token, until)) => (Mode::Resume { token, until }, lock::LEASE + LEADER_TIMEOUT),
+            None if wait == Duration::ZERO => (Mode::Try, LEADER_TIMEOUT),
+            None => (Mode::Wait, wait),
+        };
+        let (ask, tries_once, until) =
+            (Ask { name, slots, note, mode }, mode == Mode::Try, now + wait);
+        let (resumes, promised) = resume.unwrap_or((0, Instant::ZERO));
+        let is_same = |it: &Client| {
+            let has_token = resume.is_none() || it.token().unwrap_or(it.resumes) == resumes;
+            it.request == request && it.name == name && it.slots == slots && has_token
+        };
         if !request.is_empty()
             && let Some(at) = self.clients.iter().rposition(is_same)
         {
@@ -229,12 +275,13 @@ impl Locks {
             let is_held = client.token().is_some();
             if client.tries_once && !tries_once && !is_held {
                 // The leader has not queued the earlier request.
-                let id = self.core.acquire(now, name, slots)?;
+                let id = self.core.ask(now, &ask)?;
                 self.core.release(now, mem::replace(&mut client.id, id));
                 client.news = None;
             }
             let ticket = client.ticket.repeated();
-            (client.ticket, client.waiter) = (ticket, waiter);
+            (client.ticket, client.waiter, client.is_gone) = (ticket, waiter, false);
+            client.promised = client.promised.max(promised.min(now + lock::LEASE));
             (client.ttl, client.tries_once, client.until) = (ttl, tries_once, until);
             if is_held {
                 self.renew(now, at);
@@ -244,8 +291,7 @@ impl Locks {
         if self.clients.is_full() {
             return Err(AcquireError::Full.into());
         }
-        let acquire = if tries_once { Core::try_acquire } else { Core::acquire };
-        let id = acquire(&mut self.core, now, name, slots)?;
+        let id = self.core.ask(now, &ask)?;
         self.last_request += 1;
         let ticket = Ticket(self.last_request << 16);
         // There is room, and the core has checked the name.
@@ -262,6 +308,11 @@ impl Locks {
             until,
             since: now,
             expires: Instant::FAR_FUTURE,
+            at_least,
+            kept_until: Instant::ZERO,
+            resumes,
+            promised,
+            is_gone: false,
         });
         Ok(ticket)
     }
@@ -324,22 +375,36 @@ impl Locks {
         self.holding(now, at)
     }
 
+    /// Whether a client of this agent holds the lock, and may go on holding it.
+    pub(crate) fn is_held(&mut self, now: &Now, name: &str) -> bool {
+        (0..self.clients.len()).any(|at| {
+            let client = &self.clients[at];
+            client.name == name
+                && client.token().is_some()
+                && self.holding(now, at).is_ok_and(|it| !it.is_revoked)
+        })
+    }
+
     /// Ends a request and gives the lock back, unless the client has repeated the request since.
     pub(crate) fn abandon(&mut self, now: Instant, ticket: Ticket) {
         if let Some(at) = self.position(ticket).filter(|at| self.clients[*at].ticket == ticket) {
-            self.end(now, at, LockChange::Released);
+            self.let_go(now, at, LockChange::Released);
         }
     }
 
     /// Gives back the lock with this token. Returns whether a client of this agent held it.
     pub(crate) fn release(&mut self, now: Instant, name: &str, token: u64) -> bool {
-        self.find(name, token).is_some_and(|at| self.end(now, at, LockChange::Released))
+        let Some(at) = self.find(name, token) else { return false };
+        self.clients[at].promised = Instant::ZERO;
+        self.clients[at].request.clear();
+        self.let_go(now, at, LockChange::Released)
     }
 
     /// Gives up all requests that wait, because the agent is about to end. Clients keep the locks that they hold,
     /// because they may still be working.
     pub(crate) fn stop_waiting(&mut self, now: Instant) {
-        while let Some(at) = self.clients.iter().rposition(|client| client.token().is_none()) {
+        let waits = |client: &Client| client.token().is_none() && client.resumes == 0;
+        while let Some(at) = self.clients.iter().rposition(waits) {
             self.end(now, at, LockChange::Released);
         }
     }
@@ -372,6 +437,10 @@ impl Locks {
         while !self.reports.is_full()
             && let Some((id, event)) = self.core.poll_event()
         {
+            if let LockEvent::Answered(version) = event {
+                self.wake_watchers(id, version);
+                continue;
+            }
             let Some(at) = self.clients.iter().rposition(|client| client.id == id) else {
                 continue;
             };
@@ -381,12 +450,21 @@ impl Locks {
             }
             self.note_change(at);
             let client = &mut self.clients[at];
+            if event == LockEvent::Revoked {
+                client.kept_until = Instant::ZERO;
+                if client.is_gone {
+                    self.let_go(now, at, LockChange::Released);
+                }
+                continue;
+            }
             client.news = Some(event);
             if client.token().is_some() {
                 self.stats.grants += 1;
                 self.stats.wait_us += now.since(client.since).as_micros();
-                client.expires = now;
-                self.renew(now, at);
+                if !client.is_gone {
+                    (client.expires, client.kept_until) = (now, now + client.at_least);
+                    self.renew(now, at);
+                }
                 self.report(now, at, LockChange::Acquired);
             }
         }
@@ -395,7 +473,12 @@ impl Locks {
             let (expires, at) = ends.min().unwrap_or((Instant::FAR_FUTURE, 0));
             self.next_expiry = expires;
             if expires <= now {
-                self.end(now, at, LockChange::Expired);
+                let is_gone = self.clients[at].is_gone;
+                self.let_go(
+                    now,
+                    at,
+                    if is_gone { LockChange::Released } else { LockChange::Expired },
+                );
             }
         }
         mem::take(&mut self.has_changed)
@@ -406,15 +489,25 @@ impl Locks {
     }
 
     fn find(&self, name: &str, token: u64) -> Option<usize> {
-        self.clients.iter().rposition(|client| client.token() == Some(token) && client.name == name)
+        self.clients
+            .iter()
+            .rposition(|it| it.token() == Some(token) && it.name == name && !it.is_gone)
     }
 
     fn holding(&mut self, now: &Now, at: usize) -> Result<Holding, Refusal> {
-        let Client { id, slots, ttl, expires, .. } = self.clients[at];
+        let Client { id, slots, ttl, expires, is_gone, .. } = self.clients[at];
         let held = self.core.held(now, id).ok_or(LOST)?;
         let left = held.left(now).min(expires.since(now.mono));
-        let holding = Holding { slots, token: held.token, left, has_ttl: ttl.is_some() };
-        if left > Duration::ZERO { Ok(holding) } else { Err(LOST) }
+        let lock::Held { token, is_revoked, .. } = held;
+        let holding = Holding {
+            slots,
+            token,
+            left,
+            until: now.mono + left,
+            is_revoked,
+            has_ttl: ttl.is_some(),
+        };
+        if left > Duration::ZERO && !is_gone { Ok(holding) } else { Err(LOST) }
     }
 
     /// Starts the client's `ttl` again. If the `ttl` was longer before, an earlier answer may have promised the client
@@ -427,11 +520,29 @@ impl Locks {
     }
 
     fn note_change(&mut self, at: usize) {
+        self.wake(self.clients[at].waiter);
+    }
+
+    fn wake(&mut self, waiter: Option<u16>) {
         self.has_changed = true;
-        if let Some(waiter) = self.clients[at].waiter.filter(|it| !self.changed.contains(it)) {
+        if let Some(waiter) = waiter.filter(|it| !self.changed.contains(it)) {
             // There is room for each waiter.
             let _ = self.changed.push(waiter);
         }
+    }
+
+    /// Like [`end`](Self::end), unless the agent has to keep the lock for some more time.
+    fn let_go(&mut self, now: Instant, at: usize, change: LockChange) -> bool {
+        let client = &mut self.clients[at];
+        let until = client.kept_until.max(client.promised);
+        if until <= now {
+            return self.end(now, at, change);
+        }
+        (client.is_gone, client.expires) = (true, until);
+        self.next_expiry = self.next_expiry.min(until);
+        let waiter = client.waiter.take();
+        self.wake(waiter);
+        true
     }
 
     /// Ends a request, and gives the lock back. If a client releases a lock that is already lost, returns `false`
@@ -469,6 +580,16 @@ impl From<AcquireError> for Refusal {
         match error {
             AcquireError::Name => Self::new(Cause::Invalid, WRONG_NAME),
             AcquireError::Slots => Self::new(Cause::Invalid, WRONG_SLOTS),
+            AcquireError::Note => {
+                Self::new(Cause::Invalid, "a note has at most 128 bytes, and no control characters")
+            }
+            AcquireError::Ended => {
+                Self::new(Cause::Lost, "the lease has ended, so it cannot be resumed")
+            }
+            AcquireError::InUse => Self::new(
+                Cause::Conflict,
+                "another client of this agent has the lock with this token",
+            ),
             AcquireError::Full => Self::new(
                 Cause::Full,
                 "the clients of this agent are at their limit of 1024 locks and waiters",
@@ -481,7 +602,7 @@ impl From<lock::Refusal> for Refusal {
     fn from(refusal: lock::Refusal) -> Self {
         match refusal {
             lock::Refusal::Full => {
-                Self::new(Cause::Full, "the leader has no room for another lock or another request")
+                Self::new(Cause::Full, "the leader has no room for another lock, request or note")
             }
             lock::Refusal::OtherSlots => {
                 Self::new(Cause::Conflict, "the present holders use another number of slots")
