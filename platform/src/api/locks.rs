@@ -188,6 +188,7 @@ pub(super) fn holders<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, 
     } else {
         call.begin_list(&head, &"");
     }
+    call.reply.add_headers(format_args!("Midge-Version: {version}\r\n"));
     let mut more = watch.held;
     for holder in watch.holders() {
         let node = api.node.member(holder.address).map_or("", |member| member.name);

@@ -240,15 +240,12 @@ pub(super) struct ReleasedLock<'a> {
 }
 
 /// `GET /v1/locks/NAME/holders`: the items are [`Holder`].
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Holders<'a> {
-    #[serde(skip_deserializing)]
-    pub(crate) name: Text<'a>,
-    #[serde(borrow)]
-    pub(crate) version: Text<'a>,
-    pub(crate) held: u64,
-    #[serde(skip_deserializing)]
-    pub(crate) holders: Texts<'a>,
+#[derive(Serialize)]
+pub(super) struct Holders<'a> {
+    pub(super) name: Text<'a>,
+    pub(super) version: Text<'a>,
+    pub(super) held: u64,
+    pub(super) holders: Texts<'a>,
 }
 
 #[derive(Serialize)]

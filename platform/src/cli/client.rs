@@ -8,10 +8,11 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::unistd::isatty;
 
 use super::call::{Broken, Call};
-use super::connection::{TIMEOUT, find_agent};
+use super::connection::{TIMEOUT, connect, find_agent};
 use super::options::Options;
 use super::{Failure, write};
 use crate::sys::os;
+use crate::sys::socket::SocketPath;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -27,7 +28,7 @@ pub(super) struct Client<'a> {
     pub(super) body: &'a [u8],
     /// The longest wait for the next bytes of the answer.
     pub(super) timeout: Duration,
-    call: Call,
+    pub(super) call: Call,
 }
 
 impl<'a> Client<'a> {
@@ -45,6 +46,22 @@ impl<'a> Client<'a> {
     pub(super) fn ask(&mut self, start: fmt::Arguments<'_>) -> Result<&[u8], Failure> {
         self.begin(start)?;
         self.rest()
+    }
+
+    /// Returns the status of the answer, which is in `call`. Prints no error.
+    pub(super) fn ask_quietly(
+        &mut self,
+        path: &SocketPath,
+        start: fmt::Arguments<'_>,
+    ) -> Result<u16, Broken> {
+        self.call.send(
+            connect(path).map_err(Broken::System)?,
+            start,
+            self.wants_json,
+            self.body,
+        )?;
+        while !self.receive()? {}
+        Ok(self.call.status)
     }
 
     /// After [`begin`](Self::begin), returns the body of the answer.

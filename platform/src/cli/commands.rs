@@ -5,7 +5,7 @@
 
 use super::options::Options;
 use super::table::{Command, Group, Operands, Opt, option, page};
-use super::{Failure, agent, clock, decode, inbox, job, requests, write};
+use super::{Failure, agent, clock, decode, holders, inbox, job, requests, write};
 use crate::services::keys;
 use crate::sys::os::Reason;
 
@@ -40,7 +40,7 @@ const fn group(options: &'static [Opt]) -> Group {
     Group { options, topic: None }
 }
 
-pub(super) static COMMANDS: [Command; 26] = [
+pub(super) static COMMANDS: [Command; 28] = [
     Command {
         page: page!(
             "agent [OPTION ...]",
@@ -132,12 +132,14 @@ pub(super) static COMMANDS: [Command; 26] = [
             "run CMD with a lock",
             "CMD runs once, as under midge lead, with the same exit statuses. It ends before another node can get the \
              lock. Without a leader, midge waits up to 10 s longer than --wait says, and then fails.\n\n\
-             example: midge lock backup --wait 0 -- ./backup"
+             example: midge lock backup --wait 0 --at-least 5m -- ./backup"
         ),
         options: &[
             group(&[
                 option!("slots N", "let N programs hold the lock at once; default 1"),
                 WAIT,
+                option!("at-least TIME", "keep the lock this long, even if CMD ends earlier"),
+                option!("note TEXT", "midge holder shows this, such as an address"),
                 option!("again", "after midge has ended CMD, wait for the lock again"),
                 START_DELAY,
             ]),
@@ -146,6 +148,29 @@ pub(super) static COMMANDS: [Command; 26] = [
         ],
         operands: Operands::ONE.and_program(),
         run: job::run,
+    },
+    Command {
+        page: page!(
+            "holder NAME [OPTION ...]",
+            "who holds this lock",
+            "Prints a line for each holder: node, address, fencing token and note. Exit status 3: nobody holds the \
+             lock.\n\n\
+             example: midge holder primary --watch"
+        ),
+        options: &[group(&[JSON_LINES, option!("watch", "print again after each change")]), ASK],
+        operands: Operands::ONE,
+        run: holders::holder,
+    },
+    Command {
+        page: page!(
+            "unlock NAME [OPTION ...]",
+            "take a lock from its holder",
+            "The job of the holder ends first, and then the lock passes on. That takes about 5 s at most.\n\n\
+             example: midge unlock backup"
+        ),
+        options: &[ASK],
+        operands: Operands::ONE,
+        run: holders::unlock,
     },
     Command {
         page: page!("locks [OPTION ...]", "who holds which lock", "example: midge locks --watch"),

@@ -12,6 +12,7 @@ mod connection;
 mod decode;
 mod failure;
 mod help;
+mod holders;
 mod inbox;
 mod job;
 pub mod manual;

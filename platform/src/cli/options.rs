@@ -292,6 +292,7 @@ pub(super) fn unknown_variables(
         let is_foreign = |word| match word {
             "EVENT" | "MESSAGE" => name.starts_with(word),
             "KEY" | "TOKEN" => name == word,
+            "TOKENS" => name == "LOCK_TOKENS",
             "PORT" => !is_mistaken_port,
             _ => word == "SERVICE",
         };
@@ -413,6 +414,7 @@ mod tests {
             "MIDGE_EVENT_NAME=x",
             "MIDGE_MESSAGE_FROM=x",
             "MIDGE_TOKEN=x",
+            "MIDGE_LOCK_TOKENS=x",
             "HOME=x",
         ];
         let unknown: Vec<_> = unknown_variables(Strings::leak(&environment), &[COMMAND]).collect();

@@ -129,7 +129,7 @@ fn wrong_variable_is_named() {
 
 #[test]
 fn every_command_reports_a_missing_agent() {
-    let commands = "members;members --watch;status --check;leader;locks;send a;broadcast a;inbox --exec true;\
+    let commands = "members;members --watch;status --check;leader;locks;holder a;holder a --watch;unlock a;send a;broadcast a;inbox --exec true;\
                     voters;transfer;config;recover --force;clock;events;stats;join 127.0.0.1;forget a;tag;log info;\
                     leave;key";
     for words in commands.split(';') {

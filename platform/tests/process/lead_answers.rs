@@ -142,7 +142,7 @@ fn command_runs_again_if_the_agent_answers_within_10_s_after_a_lost_lease() {
 /// still has to run it.
 #[test]
 fn lock_is_asked_for_and_released_again_while_the_agent_cannot_do_it() {
-    let granted = || answer(200, r#"{"token":7,"left_ms":5000}"#);
+    let granted = || answer(200, r#"{"token":7,"left_ms":5000,"until":1,"revoked":false}"#);
     let no_leader = || answer(503, r#"{"error":"no leader","code":"no_leader"}"#);
     let (mut takes, mut releases) = (vec![no_leader(); 5], vec![answer(503, BUSY)]);
     let agent = MockAgent::start(move |request| match request.start.split(' ').next() {

@@ -94,6 +94,8 @@ fn errors_name_the_cause_and_what_to_do() {
         ("lock a --wait -- true", 125, "--wait: the value is missing"),
         ("lead --wait -1 -- true", 125, "--wait: `-1` is no time such as 30"),
         ("lead -- no-such-program", 127, "`no-such-program`: there is no such program"),
+        ("lead --health-timeout=1 -- true", 125, "--health-timeout needs --health-cmd"),
+        ("lead --health-cmd=true --health-interval=0 -- true", 125, "give 10ms or more"),
         ("lock a -- /tmp", 126, "`/tmp`: it cannot be executed"),
         ("lead -- true", 125, "Start one, or choose another one with --cluster"),
     ] {

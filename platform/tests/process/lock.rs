@@ -1,6 +1,7 @@
 //! Tests of `midge lock`, which runs a command while its node holds a lock. The command may run on only one node at a
 //! time, or on as many nodes as `--slots` says. This must hold even if the agent or `midge lock` is paused or killed.
 
+use std::io::{BufRead, BufReader};
 use std::process::{Output, Stdio};
 
 use nix::sys::signal::{Signal, kill};
@@ -8,7 +9,7 @@ use nix::sys::signal::{Signal, kill};
 use crate::claims::conflict_of_holders;
 use crate::electing::now_us;
 use crate::harness::{
-    Agent, Options, Running, command_with_default_signals, eventually, stderr, stdout,
+    Agent, Options, Running, binary, command_with_default_signals, eventually, run, stderr, stdout,
 };
 use crate::lead::{Cluster, PLAIN, STUBBORN, child_of};
 use crate::lead_status::{council_of_one, pid_of};
@@ -42,8 +43,40 @@ fn lock_passes_on_when_the_agent_is_told_to_end() {
 }
 
 #[test]
-fn lock_passes_on_when_the_agent_is_restarted() {
-    passes_on_when(PLAIN, &[STUBBORN], |cluster, node| cluster.council.restart(&[node]));
+fn lock_passes_on_when_it_is_unlocked() {
+    passes_on_when(PLAIN, &[STUBBORN], |cluster, node| {
+        let holder = cluster.council.agents[node].addr();
+        let said = run(&cluster.council.agents[(node + 1) % 3], &["unlock", "job"]);
+        assert!(said.contains(holder), "{said}");
+    });
+}
+
+/// The lease of a lock lasts for 5 s. A command that still runs after 6 s shows that the holder has a new one.
+fn check_first_run_goes_on(cluster: &Cluster) {
+    let later = now_us() + 6_000_000;
+    eventually("the command goes on", || {
+        let runs = cluster.runs();
+        let goes_on = runs.last().is_some_and(|run| run.until_us > later);
+        if goes_on { Ok(()) } else { Err(format!("{runs:?}")) }
+    });
+    assert_eq!(cluster.runs().len(), 1, "the command was started again");
+}
+
+#[test]
+fn holder_and_waiter_survive_a_restart_of_their_agents() {
+    let mut cluster = Cluster::start(&["lock", "job", "--note", "at work"], PLAIN, &[]);
+    let first = cluster.run_after(0);
+    let leader = cluster.council.leader_other_than(first.agent).agent;
+    let waiter = 3 - first.agent - leader;
+    kill(cluster.wrapper_pid(leader), Signal::SIGTERM).unwrap();
+    cluster.council.restart(&[first.agent]);
+    check_first_run_goes_on(&cluster);
+    let holder = run(&cluster.council.agents[waiter], &["holder", "job"]);
+    assert!(holder.ends_with(&format!(" {} at work\n", first.token)), "{holder}");
+    cluster.council.restart(&[waiter]);
+    kill(cluster.wrapper_pid(first.agent), Signal::SIGTERM).unwrap();
+    assert_eq!(cluster.run_after(first.token).agent, waiter);
+    cluster.check_runs();
 }
 
 #[test]
@@ -70,15 +103,7 @@ fn holder_keeps_its_lock_when_the_leader_is_killed() {
     let leader = cluster.council.leader_other_than(first.agent);
     cluster.council.agents[leader.agent].crash();
     cluster.council.leader_after(leader.token);
-    // The lease of a lock lasts for 5 s. A command that still runs after 6 s shows that the holder has renewed the
-    // lease.
-    let later = now_us() + 6_000_000;
-    eventually("the command goes on", || {
-        let runs = cluster.runs();
-        let goes_on = runs.last().is_some_and(|run| run.until_us > later);
-        if goes_on { Ok(()) } else { Err(format!("{runs:?}")) }
-    });
-    assert_eq!(cluster.runs().len(), 1, "the command was started again");
+    check_first_run_goes_on(&cluster);
 }
 
 /// Two of three nodes hold the semaphore. When one of the two crashes, the third node takes its place.
@@ -99,7 +124,7 @@ fn semaphore_has_as_many_holders_as_slots() {
 }
 
 /// Runs `midge lock`, and waits until it ends.
-fn lock(agent: &Agent, arguments: &[&str]) -> Output {
+pub(crate) fn lock(agent: &Agent, arguments: &[&str]) -> Output {
     let api = agent.api().to_str().expect("UTF-8");
     command_with_default_signals(&[&["lock", "--api", api], arguments].concat()).output().unwrap()
 }
@@ -150,13 +175,16 @@ fn held_lock_is_shown_and_others_wait_or_give_up() {
     let mut council = council_of_one();
     let agent = &council.agents[0];
     let mut holder = hold(agent, &["a"]);
-    let long = "x".repeat(3_000);
+    let (long, long_note) = ("x".repeat(3_000), format!("--note={}", "x".repeat(129)));
     for (arguments, status, what) in [
         // midge prints nothing, because cron(8) mails all that a job prints.
         (["a", "--wait=0"], 124, ""),
         (["a", "--wait=200ms"], 124, ""),
         (["a", "--slots=2"], 125, "the present holders use another number of slots"),
         (["b", "--slots=0"], 125, "a number from 1 to 1024"),
+        (["b", &long_note], 125, "128 bytes"),
+        (["b", "--note=a\x1b[2J"], 125, "control characters"),
+        (["b", "--at-least=soon"], 125, "is no time"),
         (["", "--slots=1"], 125, "1 to 64 bytes"),
         ([&long, "--slots=1"], 125, "an argument is too long"),
     ] {
@@ -181,6 +209,69 @@ fn held_lock_is_shown_and_others_wait_or_give_up() {
         error,
         "midge: this node has lost the lock `a`, because its agent has ended: ended `sh`\n"
     );
+}
+
+#[test]
+fn lock_is_kept_for_at_least_its_time_after_a_short_job() {
+    let council = council_of_one();
+    let agent = &council.agents[0];
+    let status = |words: &[&str]| lock(agent, &[words, &["--", "true"]].concat()).status.code();
+    assert_eq!(status(&["a", "--at-least=1h"]), Some(0));
+    assert_eq!(status(&["a", "--at-least=1h", "--wait=0"]), Some(124));
+    assert_eq!(status(&["b", "--at-least=1h", "--slots=2"]), Some(125));
+    run(agent, &["unlock", "a"]);
+    let start = now_us();
+    assert_eq!(status(&["a", "--at-least=1s"]), Some(0));
+    assert_eq!(status(&["a"]), Some(0));
+    assert!(now_us() - start >= 1_000_000);
+}
+
+#[test]
+fn job_cannot_wait_for_a_lock_that_it_or_an_enclosing_job_holds() {
+    let council = council_of_one();
+    let (agent, midge) = (&council.agents[0], binary().display().to_string());
+    for (inner, status) in [
+        ("$0 lock a -- true", 125),
+        ("$0 lock b -- $0 lock a -- true", 125),
+        ("$0 lead -- $0 lock a -- true", 125),
+        ("$0 lock b -- $0 lock c -- true", 0),
+        // The job of this token is over.
+        ("MIDGE_LOCK_TOKENS=$($0 lock b -- printenv MIDGE_TOKEN) $0 lock b -- true", 0),
+    ] {
+        let output = lock(agent, &["a", "--", "sh", "-c", inner, &midge]);
+        assert_eq!(output.status.code(), Some(status), "{inner}: {output:?}");
+        let error = stderr(&output);
+        assert!(if status == 0 { error.is_empty() } else { error.contains("`a`") }, "{error}");
+    }
+}
+
+/// With `--again`, the job gets the lock anew after `midge unlock`.
+#[test]
+fn watcher_prints_a_line_for_each_change_of_the_holder() {
+    let mut cluster = Cluster::start(&["lock", "job", "--again", "--note=<b>\"é"], PLAIN, &[]);
+    let first = cluster.run_after(0);
+    let at = (cluster.council.leader_after(0).agent + 1) % 3;
+    let agent = &cluster.council.agents[at];
+    assert_eq!(agent.client(&["holder", "unknown"]).status.code(), Some(3));
+    assert_eq!(agent.client(&["unlock", "unknown"]).status.code(), Some(1));
+    assert_eq!(agent.client(&["holder", &"x".repeat(65), "--watch"]).status.code(), Some(2));
+    let api = agent.api().to_str().unwrap();
+    let mut watch = command_with_default_signals(&["holder", "job", "--watch", "--api", api]);
+    let mut watch = Running::start(watch.stdout(Stdio::piped()));
+    let lines = BufReader::new(watch.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let mut lines = lines.filter(|line| !line.starts_with("(nobody"));
+    let mut token = first.token;
+    // There are three nodes, so one of them has to come again.
+    for round in 0..4 {
+        let line = lines.next().unwrap();
+        assert!(line.ends_with(&format!(" {token} <b>\"é")), "{line}");
+        if round == 2 {
+            cluster.council.restart(&[at]);
+        }
+        run(&cluster.council.agents[(at + 1) % 3], &["unlock", "job"]);
+        token = cluster.run_after(token).token;
+    }
+    cluster.check_runs();
 }
 
 /// The status is 125, because 124 means that another node holds the lock.

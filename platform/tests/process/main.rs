@@ -24,6 +24,7 @@ mod form;
 mod format_1;
 mod founding;
 mod harness;
+mod health;
 mod held_tags;
 mod hooks;
 mod hostile;

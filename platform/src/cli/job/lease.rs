@@ -171,7 +171,10 @@ impl Lease for AgentLease {
         result.unwrap_or_else(|broken| {
             self.trouble.set(&broken);
             match broken {
-                _ if broken.is_no_agent() => Some(Answer::NoAgent),
+                _ if broken.is_no_agent() => Some(match &self.source {
+                    Source::Lock(lock) if lock.may_resume(now) => Answer::AgentAway,
+                    _ => Answer::NoAgent,
+                }),
                 Broken::Nonsense | Broken::TooLong if !self.has_answered => Some(Answer::Refused),
                 _ => None,
             }

@@ -8,6 +8,7 @@ mod health;
 mod leadership;
 mod lease;
 mod lock;
+mod nesting;
 
 use core::{fmt, mem};
 use std::ffi::CStr;
@@ -29,11 +30,10 @@ use crate::programs::job::{
 };
 use crate::sys::logger::{self, complain};
 use crate::sys::os::{self, Reason};
-use crate::sys::socket::PATH_BYTES;
 use crate::sys::text::Excerpt;
 use leadership::Leadership;
 use lease::{AgentLease, Source};
-use lock::Lock;
+use lock::{Lock, Terms};
 
 /// The exit status when the time of `--wait` is over, as with timeout(1).
 const WAIT_TIMED_OUT: i32 = 124;
@@ -44,12 +44,17 @@ const ELECTION_TIME: Duration = Duration::from_secs(5);
 /// The wait without `--wait`.
 const CENTURY: Duration = Duration::from_secs(100 * 365 * 86_400);
 
+/// The longest path fits, and the tokens of 60 nested locks.
+const VARIABLE_BYTES: usize = 1_024;
+
 struct Job {
     command: Command<'static>,
     wrapper: Wrapper,
     lease: AgentLease,
     /// The name of the lock; `None` for `midge lead`.
     lock: Option<&'static str>,
+    /// The fencing tokens of the locks that enclosing jobs hold.
+    enclosing_tokens: &'static str,
     /// The values of `--wait`, `--start-delay` and `--quiet`.
     timeout: Option<Duration>,
     delay: Option<Duration>,
@@ -82,13 +87,20 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
         check.program.variables =
             variable(format_args!("MIDGE_API={path}\0")).as_bytes().to_vec().leak();
     }
+    let lock = options.operands.first().copied();
+    if let Some(name) = lock {
+        nesting::check(options, &path, name)?;
+    }
     // A reader of stderr that stalls must not keep midge from starting the command, or from handling signals.
     logger::never_wait();
     let wrapper = Wrapper::new(check).map_err(|error| cannot_run(&command, error))?;
-    let (lock, deadline) = (options.operands.first().copied(), deadline_after(timeout));
-    let slots = options.last("slots").map_or("1", |value| value.text);
+    let deadline = deadline_after(timeout);
     let source = match lock {
-        Some(name) => Source::Lock(Lock::new(name, slots, deadline)),
+        Some(name) => {
+            let text = |name| options.last(name).map(|value| value.text);
+            let (slots, at_least) = (text("slots").unwrap_or("1"), options.time("at-least")?);
+            Source::Lock(Lock::new(Terms { name, slots, note: text("note"), at_least }, deadline))
+        }
         None => Source::Leadership(Leadership::new()),
     };
     let mut job = Job {
@@ -96,6 +108,7 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
         wrapper,
         lease: AgentLease::new(path, source),
         lock,
+        enclosing_tokens: nesting::enclosing_tokens(options),
         timeout,
         delay,
         is_quiet: lock.is_some() || options.has("quiet"),
@@ -143,9 +156,14 @@ impl Job {
     fn run_once(&mut self, held: (u64, Certificate)) -> Result<(Outcome, Wish), Failure> {
         let token = variable(format_args!("MIDGE_TOKEN={}\0", held.0));
         let api = variable(format_args!("MIDGE_API={}\0", self.lease.path()));
-        let variables = &[&token, &api]
-            .map(|text| CStr::from_bytes_until_nul(text.as_bytes()).unwrap_or_default());
-        let command = Command { variables, ..self.command };
+        let own: &dyn fmt::Display = if self.lock.is_some() { &held.0 } else { &"" };
+        let outer = self.enclosing_tokens;
+        let comma = if self.lock.is_some() && !outer.is_empty() { "," } else { "" };
+        let locks = variable(format_args!("MIDGE_LOCK_TOKENS={own}{comma}{outer}\0"));
+        let variables =
+            [&token, &api, &locks].map(|text| CStr::from_bytes_until_nul(text.as_bytes()));
+        let variables: heapless::Vec<_, 3> = variables.into_iter().flatten().collect();
+        let command = Command { variables: &variables, ..self.command };
         let ended = self.wrapper.run(&command, &mut self.lease, held).map_err(|error| {
             self.lease.release();
             cannot_run(&command, error)
@@ -201,6 +219,7 @@ impl Job {
                         return Ok(Some((token, certificate)));
                     }
                 }
+                Some(Answer::Revoked) => self.lease.withdraw(),
                 Some(Answer::Refused) => return Err(self.report_trouble()),
                 Some(Answer::NoAgent) if self.lease.path().is_stale_mount() => {
                     return Err(Failure::failed(format_args!(
@@ -307,9 +326,9 @@ impl Job {
     }
 }
 
-fn variable(text: fmt::Arguments<'_>) -> heapless::String<{ PATH_BYTES + 16 }> {
+fn variable(text: fmt::Arguments<'_>) -> heapless::String<VARIABLE_BYTES> {
     let mut variable = heapless::String::new();
-    // The longest path fits.
+    // A text that does not fit lacks its null byte, and is left out.
     let _ = fmt::write(&mut variable, text);
     variable
 }

@@ -14,7 +14,7 @@ use crate::sys::os::{self, Reason, Strings};
 use crate::sys::text::Excerpt;
 
 /// The command gets neither the key of the cluster, nor the variables that an outer midge has set.
-const HIDDEN: [&str; 3] = ["MIDGE_KEY=", "MIDGE_TOKEN=", "MIDGE_API="];
+const HIDDEN: [&str; 4] = ["MIDGE_KEY=", "MIDGE_TOKEN=", "MIDGE_API=", "MIDGE_LOCK_TOKENS="];
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Command<'a> {
@@ -22,7 +22,7 @@ pub(crate) struct Command<'a> {
     pub(crate) words: Strings,
     /// The environment of this process.
     pub(crate) environment: Strings,
-    /// `MIDGE_TOKEN` and `MIDGE_API`, as `NAME=VALUE`.
+    /// The variables that midge sets, as `NAME=VALUE`.
     pub(crate) variables: &'a [&'a CStr],
 }
 

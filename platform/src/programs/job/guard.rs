@@ -222,6 +222,14 @@ impl Guard<'_> {
             None => {}
             Some(Answer::Held(token, certificate)) if token == self.token => {
                 self.extend(certificate);
+                if self.loss == Loss::AgentEnded {
+                    self.loss = Loss::NotRenewed;
+                }
+            }
+            Some(Answer::AgentAway) => {
+                if self.loss == Loss::NotRenewed {
+                    self.loss = Loss::AgentEnded;
+                }
             }
             // The command has to end, even if this node holds a new lease: the command only has the fencing token of
             // the old lease.
@@ -235,9 +243,8 @@ impl Guard<'_> {
                 }
                 self.loss = match answer {
                     Answer::NoAgent => Loss::AgentEnded,
-                    Answer::Held(..) | Answer::NotHeld | Answer::Lost | Answer::Refused => {
-                        Loss::NotHeld
-                    }
+                    Answer::Revoked => Loss::Revoked,
+                    _ => Loss::NotHeld,
                 };
             }
         }
@@ -337,9 +344,12 @@ mod tests {
         let (span, grace) = (Duration::from_secs(5), Duration::from_millis(500));
         let asked = now_and_slept();
         let now = asked.0;
-        for (answer, left) in
-            [(Answer::Lost, grace), (Answer::NotHeld, span), (Answer::NoAgent, span)]
-        {
+        for (answer, left) in [
+            (Answer::Lost, grace),
+            (Answer::NotHeld, span),
+            (Answer::NoAgent, span),
+            (Answer::Revoked, span),
+        ] {
             let mut guard = Guard {
                 lease: &mut Fixed(answer),
                 shared: &Shared::default(),

@@ -79,6 +79,10 @@ pub(crate) enum Answer {
     NotHeld,
     /// This node has lost the lease, and another holder may have it already.
     Lost,
+    /// `midge unlock` takes the lease away. The last [`Certificate`] still holds.
+    Revoked,
+    /// No agent listens at the socket, but the next one can resume the lease. The last [`Certificate`] still holds.
+    AgentAway,
     /// The agent will never grant the lease.
     Refused,
     /// No agent listens at the socket.

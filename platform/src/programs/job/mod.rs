@@ -75,12 +75,19 @@ pub(crate) enum Loss {
     Disrupted,
     /// The health check fails, so the job gives the lease up.
     Sick,
+    Revoked,
 }
 
 impl Loss {
     /// All variants, each at the index `loss as usize`.
-    const ALL: [Self; 5] =
-        [Self::NotRenewed, Self::AgentEnded, Self::NotHeld, Self::Disrupted, Self::Sick];
+    const ALL: [Self; 6] = [
+        Self::NotRenewed,
+        Self::AgentEnded,
+        Self::NotHeld,
+        Self::Disrupted,
+        Self::Sick,
+        Self::Revoked,
+    ];
 }
 
 /// What a message adds to "this node no longer leads" or "this node has lost the lock".
@@ -92,6 +99,7 @@ impl fmt::Display for Loss {
             Self::NotHeld => "",
             Self::Disrupted => ", because its machine was paused",
             Self::Sick => ", because the health check fails",
+            Self::Revoked => ", because midge unlock has taken it",
         })
     }
 }
