@@ -119,7 +119,7 @@ pub use embedded::{
     Agent, Answer, AnswerStream, Answers, BroadcastRequest, Builder, ClaimCall, ClaimResult, Event,
     EventStream, Events, Halted, Handler, Holder, Holders, HoldersRequest, Job, JobEnd, JobError,
     Lease, Lock, LockError, LockRequest, Lost, Member, MemberAnswer, Message, MessageError,
-    SendRequest, Shutdown, StartError, TagError, Unanswered, Unlock,
+    OwnerError, SendRequest, Shutdown, StartError, TagError, Unanswered, Unlock,
 };
 use sys::os::{self, Strings};
 

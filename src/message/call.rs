@@ -1,5 +1,7 @@
 //! What a program gets for its requests: an id, and answers or failures.
 
+use serde::{Deserialize, Serialize};
+
 use crate::address::Address;
 
 /// The id of a request. A broadcast has one id for all its receivers.
@@ -37,7 +39,22 @@ pub enum Failure {
     /// The receiver cannot handle messages: it has the tag `locks=no`.
     TooOld,
     /// A program of the receiver has got the request, and has failed.
-    ProgramFailed,
+    ProgramFailed(Fault),
+}
+
+/// How a program has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Fault {
+    /// The receiver does not say.
+    Unknown,
+    /// The program has ended with this exit status.
+    Status(u8),
+    /// This signal has ended the program.
+    Signal(u8),
+    /// The program has exceeded its time limit.
+    Time,
+    /// The answer would have more than [`MESSAGE_BYTES`](crate::limits::MESSAGE_BYTES).
+    Output,
 }
 
 /// An answer.

@@ -2,7 +2,7 @@
 
 use heapless::Vec;
 
-use super::call::{CallError, CallId, Outcome};
+use super::call::{CallError, CallId, Fault, Outcome};
 use super::receiver::{AnswerError, Received, Receiver, RequestId};
 use super::section::{Ack, Content, Section, Status};
 use super::sender::Sender;
@@ -165,8 +165,15 @@ impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {
     ///
     /// # Errors
     /// An [`AnswerError`]; nothing has changed.
-    pub fn fail(&mut self, now: Instant, request: &RequestId) -> Result<(), AnswerError> {
-        self.receiver.answer(now, request, Content::Failed, &[])
+    pub fn fail(
+        &mut self,
+        now: Instant,
+        request: &RequestId,
+        fault: Fault,
+    ) -> Result<(), AnswerError> {
+        let mut space = [0; 2];
+        let message = postcard::to_slice(&fault, &mut space).map_err(|_| AnswerError::TooLong)?;
+        self.receiver.answer(now, request, Content::Failed, message)
     }
 
     /// Gives a request back, for example because this node no longer leads. The sender then sends it again. So call

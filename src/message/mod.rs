@@ -59,7 +59,7 @@ mod sender;
 mod tests;
 mod transfer;
 
-pub use call::{Answer, CallError, CallId, Failure, Outcome};
+pub use call::{Answer, CallError, CallId, Failure, Fault, Outcome};
 pub use messages::Messages;
 pub use receiver::{AnswerError, Received, RequestId};
 #[doc(hidden)]

@@ -113,7 +113,7 @@ pub(super) enum Content {
     },
     /// No program has handled the request: the receiver does not lead any more, or its program has gone.
     Declined,
-    /// The program of the receiver has failed.
+    /// The program of the receiver has failed. The message is a [`Fault`](super::Fault).
     Failed,
     Driver {
         waits_ms: u32,

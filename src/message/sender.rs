@@ -2,7 +2,7 @@
 
 use heapless::Vec;
 
-use super::call::{Answer, CallError, CallId, Failure, Outcome};
+use super::call::{Answer, CallError, CallId, Failure, Fault, Outcome};
 use super::receiver::TRIES_MAX;
 use super::request::{PAUSE, READY, Request, State};
 use super::section::{
@@ -14,6 +14,7 @@ use crate::address::Address;
 use crate::limits::{CHUNKS_UNDER_WAY, MESSAGE_BYTES, TRANSFERS};
 use crate::time::{Duration, Instant};
 use crate::wire::Builder;
+use crate::wire::take;
 
 #[cfg(test)]
 mod tests;
@@ -400,7 +401,8 @@ impl<const M: usize, const C: usize> Sender<M, C> {
         let token = match chunk.content {
             Content::Answer { token } => token,
             Content::Failed => {
-                request.state = State::Failed(Failure::ProgramFailed);
+                let fault = take(&mut { chunk.bytes }).unwrap_or(Fault::Unknown);
+                request.state = State::Failed(Failure::ProgramFailed(fault));
                 return over;
             }
             // The receiver has declined the request: no program there has acted on it.

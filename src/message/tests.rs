@@ -369,14 +369,17 @@ fn sender_learns_of_failures_at_once() {
 }
 
 #[test]
-fn sender_learns_that_a_program_has_failed() {
+fn sender_learns_how_a_program_has_failed() {
+    use crate::message::Fault::{Output, Signal, Status, Time, Unknown};
     let mut net = Net::new(2);
-    net.nodes[0].broadcast(net.now, [address(1)], b"hi", TIMEOUT).unwrap();
-    net.settle();
-    let (id, _) = net.take(1).expect("it has arrived");
-    net.nodes[1].fail(net.now, &id).unwrap();
-    net.settle();
-    assert_eq!(net.outcome(0), Some(Err(Failure::ProgramFailed)));
+    for fault in [Unknown, Status(255), Signal(9), Time, Output] {
+        net.nodes[0].broadcast(net.now, [address(1)], b"hi", TIMEOUT).unwrap();
+        net.settle();
+        let (id, _) = net.take(1).expect("it has arrived");
+        net.nodes[1].fail(net.now, &id, fault).unwrap();
+        net.settle();
+        assert_eq!(net.outcome(0), Some(Err(Failure::ProgramFailed(fault))));
+    }
 }
 
 /// A node has room for [`TRANSFERS`] answers that are arriving. If incomplete answers kept their places until the

@@ -143,7 +143,7 @@ impl Judge {
                 self.coverage.count(if is_leader { "answered by the leader" } else { "answered" });
                 return Ok(());
             }
-            Err(Failure::ProgramFailed) => {
+            Err(Failure::ProgramFailed(_)) => {
                 self.coverage.count("failed");
                 let none = || Violation(format!("request {request} failed, but was not taken"));
                 return taken.map(drop).ok_or_else(none);

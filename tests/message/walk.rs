@@ -1,6 +1,6 @@
 //! A random walk: in each step, something random happens to a node, a datagram, the time or the leadership.
 
-use midge::message::{CallId, Kind, Messages, RequestId, Rules};
+use midge::message::{CallId, Fault, Kind, Messages, RequestId, Rules};
 use midge::rng::Rng;
 use midge::wire::{Builder, PartSection};
 use midge::{Address, Duration, Instant};
@@ -336,7 +336,7 @@ impl Walk {
         let result = match reaction {
             Reaction::Answer => messages.answer(now, &id, &answer_to(request, which)),
             Reaction::Decline => messages.decline(now, &id),
-            Reaction::Fail => messages.fail(now, &id),
+            Reaction::Fail => messages.fail(now, &id, Fault::Unknown),
         };
         let is_sent = result.is_ok();
         if is_sent {

@@ -45,6 +45,7 @@ fn endpoints<'e, 'a: 'e, const N: usize>() -> &'e [Endpoint<Api<'a, N>>] {
     }
     &const { [
         row(Read, "/v1/members state tag quiet", members::list),
+        row(Read, "/v1/owner key tag", members::owner),
         row(Read, "/v1/status", status::status),
         row(Read, "/v1/leader for confirm job", council::leader),
         row(Read, "/v1/voters", council::voters),
@@ -60,10 +61,10 @@ fn endpoints<'e, 'a: 'e, const N: usize>() -> &'e [Endpoint<Api<'a, N>>] {
         row(Release, "/v1/locks/* token", locks::release),
         row(Read, "/v1/locks/*/holders after wait", locks::holders),
         row(Release, "/v1/locks/*/holders", locks::unlock),
-        row(Message, "/v1/send timeout", messages::send),
-        row(Message, "/v1/broadcast timeout tag", messages::broadcast),
+        row(Message, "/v1/send timeout to", messages::send),
+        row(Message, "/v1/broadcast timeout tag to skip_self", messages::broadcast),
         row(Receive, "/v1/inbox kind wait", messages::receive),
-        row(Message, "/v1/inbox/* failed declined", messages::answer),
+        row(Message, "/v1/inbox/* failed declined status signal exceeded", messages::answer),
         row(Ask, "/v1/keys", keys::list),
         row(Change, "/v1/keys use remove without", keys::change),
         row(Read, "/v1/clock", status::clock),

@@ -2,7 +2,7 @@
 
 use core::fmt::{self, Display};
 
-use midge::message::Failure;
+use midge::message::{Failure, Fault};
 use midge::seal::{Fingerprint, Sealing};
 use midge::{Address, Instant, State};
 
@@ -61,8 +61,8 @@ pub(super) fn list<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>
         }
         call.cursor.kind = 0;
     }
-    follow_answers(api, call, &|api, call, address, result| {
-        write_keys(api, call, address, result);
+    follow_answers(api, call, &|api, call, outcome| {
+        write_keys(api, call, outcome.from, outcome.result.map(|(body, _)| body));
         true
     })
 }
@@ -73,7 +73,8 @@ fn write_keys<const N: usize>(
     address: Address,
     answer: Result<&[u8], Failure>,
 ) {
-    let report = answer.and_then(|body| Report::decode(body).ok_or(Failure::ProgramFailed));
+    let report =
+        answer.and_then(|body| Report::decode(body).ok_or(Failure::ProgramFailed(Fault::Unknown)));
     let has_failed = api.node.member(address).is_some_and(|it| it.state == State::Failed);
     let (sealing, error) = match report {
         Ok(Report { sealing: Sealing::Require, .. }) => ("require", ""),
@@ -251,7 +252,7 @@ const fn explain_silence(failure: Failure) -> &'static str {
         Failure::TooOld => "cannot be asked: it is a midge-mini, or has the tag locks=no",
         Failure::Unreachable => "cannot be reached",
         Failure::Busy => "is busy",
-        Failure::ProgramFailed => "does not answer: it runs another release",
+        Failure::ProgramFailed(_) => "does not answer: it runs another release",
         Failure::Lost | Failure::NoLeader => "does not answer",
     }
 }

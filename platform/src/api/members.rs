@@ -1,30 +1,26 @@
 //! The members, and what changes this node among them: `join`, `leave`, `forget` and `tags`.
 
-use midge::config::are_tags;
 use midge::limits::TAGS_BYTES;
+use midge::node::VoterStatus;
 use midge::{Address, ConfigError, ForgetError, Instant, JoinError, Member, State};
 
 use super::call::{Call, Outcome};
 use super::{Api, types};
 use crate::discovery::address::{DEFAULT_PORT, OTHER_FAMILY, Target};
-use crate::discovery::address::{can_send_to, parse_address, parse_target};
+use crate::discovery::address::{can_send_to, parse_target};
 use crate::http::{StatusCode, Topic};
 use crate::runtime::voting::KEPT_VOTE;
 use crate::services::events::MemberFields;
-use crate::services::messages::{WRONG_TAGS, has_tags};
+use crate::services::members::{self, Candidate, TagFilter};
 use crate::services::tags::Refusal;
 use crate::sys::json::{Tags, Text, Texts};
-use crate::sys::text::parse_id;
 
 pub(super) const STATES: [State; 4] = [State::Alive, State::Suspect, State::Failed, State::Left];
-
-/// The longest argument that names a member.
-const NODE_BYTES: usize = 64;
 
 const KEPT_CLAIM: &str =
     "the claim still names this cluster, so a new node has to take it over first. See the log";
 
-pub(super) const UNKNOWN: (StatusCode, &str) = (StatusCode::NotFound, "there is no such member");
+pub(super) const UNKNOWN: (StatusCode, &str) = (StatusCode::NotFound, members::UNKNOWN.text());
 
 /// In the cursor, `at` is the slot of the next member, and `mask` the width of the names.
 pub(super) fn list<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
@@ -37,13 +33,10 @@ pub(super) fn list<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>
             call.invalid("state", &why)
         })?,
     };
-    let tags = call.get("tag").unwrap_or_default();
-    if !are_tags(tags) {
-        return Err(call.invalid("tag", &WRONG_TAGS));
-    }
+    let tags = read_tags(call)?;
     let listed = |from| {
         let members = api.node.members(from);
-        members.filter(|(_, it)| states & 1 << it.state as u8 != 0 && has_tags(it, tags))
+        members.filter(|(_, it)| states & 1 << it.state as u8 != 0 && tags.passes(it.tags))
     };
     call.is_text |= is_quiet;
     if call.is_new && is_quiet {
@@ -69,10 +62,30 @@ pub(super) fn list<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>
             call.text_line(&member.address);
             continue;
         }
-        let voter = voters.iter().find(|it| it.address == member.address && it.id == member.id);
-        write_member(call, &member, voter.map(|voter| api.leads(voter)));
+        write_member(call, &member);
+        write_role(api, call, &voters, &member);
     }
     call.end_list(format_args!(""))
+}
+
+pub(super) fn owner<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
+    let (key, tags) = (call.required("key")?, read_tags(call)?);
+    let live = api.node.members(0).filter(|(_, it)| it.is_live());
+    let live =
+        live.map(|(_, Member { address, name, tags, .. })| Candidate { address, name, tags });
+    let owner = members::owner(key, tags, live);
+    let owner = owner.and_then(|address| api.node.member(address).ok_or(members::UNKNOWN));
+    let owner = owner.map_err(|why| api.refuse(call, &why))?;
+    call.answer(&MemberFields::of(&owner), &Text::Of(&owner.name))?;
+    call.reply.page().take_back("\n".len());
+    write_role(api, call, &api.node.voters(api.now), &owner);
+    call.reply.page().push(b"\n");
+    Ok(())
+}
+
+pub(super) fn read_tags<'c>(call: &mut Call<'c, '_>) -> Outcome<TagFilter<'c>> {
+    TagFilter::new(call.get("tag").unwrap_or_default())
+        .map_err(|why| call.invalid("tag", &why.text()))
 }
 
 /// One bit for each state.
@@ -83,8 +96,7 @@ fn read_states(names: &str) -> Option<u8> {
     })
 }
 
-/// `leads` is `None` for a member without a vote.
-fn write_member(call: &mut Call<'_, '_>, member: &Member<'_>, leads: Option<bool>) {
+fn write_member(call: &mut Call<'_, '_>, member: &Member<'_>) {
     let (fields, width) = (MemberFields::of(member), call.cursor.mask.into());
     let rtt = format_args!("{}.{:02} ms", member.rtt_us / 1_000, member.rtt_us % 1_000 / 10);
     let row = format_args!(
@@ -101,45 +113,34 @@ fn write_member(call: &mut Call<'_, '_>, member: &Member<'_>, leads: Option<bool
         Text::Of(&member.tags),
     );
     call.item(&fields, &row);
+}
+
+/// Adds fields to the JSON of the member, with which the page ends.
+fn write_role<const N: usize>(
+    api: &Api<'_, N>,
+    call: &mut Call<'_, '_>,
+    voters: &[VoterStatus],
+    member: &Member<'_>,
+) {
     if !call.is_text {
+        let voter = voters.iter().find(|it| it.address == member.address && it.id == member.id);
         call.reply.page().take_back("}".len());
         call.reply.page().json_fields(&types::MemberRole {
-            voter: leads.is_some(),
-            leader: leads == Some(true),
+            voter: voter.is_some(),
+            leader: voter.is_some_and(|voter| api.leads(voter)),
             rtt_us: types::unless_zero(member.rtt_us.into()),
             is_self: member.own,
         });
     }
 }
 
-/// Finds a member by its address, name or id. An address is returned even if no member has it. If several members have
-/// the name, `is_meant` has to choose exactly one of them.
+/// [`members::find`], with the status of an error.
 pub(super) fn find<const N: usize>(
     api: &Api<'_, N>,
     node: &str,
     is_meant: &dyn Fn(&Member<'_>) -> bool,
 ) -> Result<Address, (StatusCode, &'static str)> {
-    if let Ok(address) = parse_address(node, DEFAULT_PORT) {
-        return Ok(address);
-    }
-    if node.len() > NODE_BYTES {
-        return Err((StatusCode::BadRequest, "too long for a name"));
-    }
-    let id = parse_id(node).filter(|id| *id != 0);
-    let (mut all, mut meant) = ((0, Address::NONE), (0, Address::NONE));
-    for (_, member) in api.node.members(0) {
-        if member.name == node && !node.is_empty() || Some(member.id) == id {
-            all = (all.0 + 1, member.address);
-            if is_meant(&member) {
-                meant = (meant.0 + 1, member.address);
-            }
-        }
-    }
-    match (all, meant) {
-        ((0, _), _) => Err(UNKNOWN),
-        ((1, address), _) | (_, (1, address)) => Ok(address),
-        _ => Err((StatusCode::Conflict, "several members have this name; give an address")),
-    }
+    members::find(api.node, node, is_meant).map_err(|why| (why.cause.into(), why.text()))
 }
 
 pub(super) fn forget<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {

@@ -3,13 +3,14 @@
 use core::fmt::{self, Display};
 
 use base64ct::{Base64Unpadded, Encoding as _};
-use midge::message::{Failure, Kind};
+use midge::message::{Fault, Kind};
 use midge::{Address, Duration, Instant};
 
 use super::call::{Call, Outcome};
+use super::members::read_tags;
 use super::{Api, types};
-use crate::http::{ContentType, Cursor, StatusCode};
-use crate::services::messages::{ANSWER_TIMEOUT, AnswerError, Kinds, Progress, Reaction};
+use crate::http::{ContentType, Cursor, Reply, StatusCode};
+use crate::services::messages::{self, AnswerError, Kinds, Progress, Reaction, Receivers};
 use crate::services::refusal::{Refusal, check_running};
 use crate::sys::json::Text;
 use crate::sys::text::parse_number;
@@ -25,43 +26,74 @@ fn read_timeout(call: &mut Call<'_, '_>) -> Outcome<Duration> {
     Ok(call.seconds("timeout", 1..=3_600_000, "from 0.001 to 3600")?.unwrap_or(DEFAULT_TIMEOUT))
 }
 
+fn name_receiver<const N: usize>(
+    api: &Api<'_, N>,
+    call: &mut Call<'_, '_>,
+    receivers: &mut Receivers<'_>,
+    node: &str,
+) -> Outcome {
+    receivers
+        .name(api.node, node)
+        .map_err(|why| call.refuse_text(why.cause.into(), "to", node, &why.text()))
+}
+
 pub(super) fn send<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
     if call.is_new {
         let (timeout, body) = (read_timeout(call)?, call.request.body);
-        let sent = api.messages.send(api.node, api.now, api.about.started, body, timeout);
+        let sent = if let Some(node) = call.get("to") {
+            let mut receivers = Receivers::default();
+            name_receiver(api, call, &mut receivers, node)?;
+            api.messages.broadcast(api.node, api.now, &receivers, body, timeout)
+        } else {
+            api.messages.send(api.node, api.now, api.about.started, body, timeout)
+        };
         call.cursor.number = sent.map_err(|why| api.refuse(call, &why))?;
     }
     let (from, result) = match api.messages.progress(call.cursor.number) {
         Progress::Waits => return call.wait(Instant::FAR_FUTURE),
-        Progress::Next(outcome) => (outcome.from, outcome.result),
-        Progress::Over | Progress::Cut(_) => (Address::NONE, Err(Failure::Lost)),
+        Progress::Next(outcome) => (outcome.from, outcome.explained(api.node, &api.clocks())),
+        Progress::Over | Progress::Cut(_) => (Address::NONE, Err(messages::ANSWER_LOST)),
     };
     match result {
         Ok((body, token)) => {
             call.reply.begin(StatusCode::Ok, ContentType::Bytes).push(body);
-            call.reply.add_headers(format_args!("Midge-From: {from}\r\nMidge-Token: {token}\r\n"));
+            call.reply.add_headers(format_args!("Midge-From: {from}\r\n"));
+            add_token(call.reply, token);
         }
-        Err(failure) => _ = api.refuse(call, &Refusal::of_leader(api.node, &api.clocks(), failure)),
+        Err(why) => _ = api.refuse(call, &why),
     }
     api.messages.end_call(api.now, call.cursor.number);
     Ok(())
 }
 
+/// Only a message to the leader has a token.
+fn add_token(reply: &mut Reply<'_>, token: u64) {
+    if token > 0 {
+        reply.add_headers(format_args!("Midge-Token: {token}\r\n"));
+    }
+}
+
 /// In the cursor, `at` says how much of the present answer is written as text.
 pub(super) fn broadcast<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
     if call.is_new {
-        let (timeout, tags) = (read_timeout(call)?, call.get("tag").unwrap_or_default());
-        let sent = api.messages.broadcast(api.node, api.now, tags, call.request.body, timeout);
+        let timeout = read_timeout(call)?;
+        let mut receivers = Receivers::new(read_tags(call)?, call.switch("skip_self")?);
+        if let Some(nodes) = call.get("to") {
+            nodes.split(',').try_for_each(|node| name_receiver(api, call, &mut receivers, node))?;
+        }
+        let sent =
+            api.messages.broadcast(api.node, api.now, &receivers, call.request.body, timeout);
         call.cursor.number = sent.map_err(|why| api.refuse(call, &why))?;
         call.begin_lines();
         return call.wait(Instant::FAR_FUTURE);
     }
-    follow_answers(api, call, &|api, call, address, result| {
+    follow_answers(api, call, &|api, call, outcome| {
+        let address = outcome.from;
         let member = Who(address, api.name_of(address));
-        match result {
-            Err(failure) => write_error(call, Some(&member), &failure.into()),
-            Ok(body) if call.is_text => return write_next_line(call, &member, body),
-            Ok(body) => {
+        match outcome.explained(api.node, &api.clocks()) {
+            Err(why) => write_error(api, call, Some(&member), &why),
+            Ok((body, _)) if call.is_text => return write_next_line(call, &member, body),
+            Ok((body, _)) => {
                 let (text, base64) = (str::from_utf8(body).ok(), in_base64(body));
                 let answer = types::MemberAnswer {
                     addr: Text::Of(&address),
@@ -78,7 +110,7 @@ pub(super) fn broadcast<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_
 
 /// Writes what a member has answered, or a part of it. Returns whether it is complete.
 type WriteAnswer<const N: usize> =
-    dyn Fn(&Api<'_, N>, &mut Call<'_, '_>, Address, Result<&[u8], Failure>) -> bool;
+    dyn Fn(&Api<'_, N>, &mut Call<'_, '_>, &messages::Outcome<'_>) -> bool;
 
 /// Writes the answers to the request in [`Cursor::number`] as they come.
 pub(super) fn follow_answers<const N: usize>(
@@ -91,14 +123,14 @@ pub(super) fn follow_answers<const N: usize>(
         match api.messages.progress(number) {
             Progress::Waits => return call.wait(Instant::FAR_FUTURE),
             Progress::Next(outcome) => {
-                if write(api, call, outcome.from, outcome.result.map(|(body, _)| body)) {
+                if write(api, call, &outcome) {
                     api.messages.finish_outcome(number);
                     call.cursor.at = 0;
                 }
             }
             end => {
                 if let Progress::Cut(why) = end {
-                    write_error(call, None, why);
+                    write_error(api, call, None, why);
                 }
                 api.messages.end_call(api.now, number);
                 return Ok(());
@@ -119,8 +151,14 @@ impl Display for Who<'_> {
 }
 
 /// Writes why a member has not answered, or without one, why no more answers follow.
-fn write_error(call: &mut Call<'_, '_>, member: Option<&Who<'_>>, why: &Refusal) {
-    let text = why.text();
+fn write_error<const N: usize>(
+    api: &Api<'_, N>,
+    call: &mut Call<'_, '_>,
+    member: Option<&Who<'_>>,
+    why: &Refusal,
+) {
+    let summary = api.summary();
+    let text = why.explain(api.node, &summary);
     let mut error = types::Error::new(why.cause.into(), &text);
     let mut who: &dyn Display = &"";
     if let Some(member) = member {
@@ -188,12 +226,11 @@ pub(super) fn receive<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, 
     reply.set_cursor_if_unsent(Cursor { kind: GETS, at: id, ..Cursor::default() });
     reply.begin(StatusCode::Ok, ContentType::Bytes).push(message.body);
     let kind = if message.kind == Kind::Send { "send" } else { "broadcast" };
+    let left_ms = message.deadline.since(api.now).as_millis();
     reply.add_headers(format_args!(
-        "Midge-Id: {id}\r\nMidge-Kind: {kind}\r\nMidge-From: {from}\r\n"
+        "Midge-Id: {id}\r\nMidge-Kind: {kind}\r\nMidge-From: {from}\r\nMidge-Left-Ms: {left_ms}\r\n"
     ));
-    if message.kind == Kind::Send {
-        reply.add_headers(format_args!("Midge-Token: {}\r\n", message.token));
-    }
+    add_token(reply, message.token);
     Ok(())
 }
 
@@ -206,11 +243,29 @@ pub(super) fn abandon_receiving<const N: usize>(api: &mut Api<'_, N>, cursor: Cu
     }
 }
 
+fn read_fault(call: &mut Call<'_, '_>, has_failed: bool) -> Outcome<Fault> {
+    let (status, signal) = (call.number("status", 1..=255)?, call.number("signal", 1..=255)?);
+    match (has_failed, status, signal, call.get("exceeded")) {
+        (_, None, None, None) => Ok(Fault::Unknown),
+        (true, Some(status), None, None) => Ok(Fault::Status(status as u8)),
+        (true, None, Some(signal), None) => Ok(Fault::Signal(signal as u8)),
+        (true, None, None, Some("time")) => Ok(Fault::Time),
+        (true, None, None, Some("output")) => Ok(Fault::Output),
+        _ => {
+            let why =
+                "give failed=1 with one of status=N, signal=N, exceeded=time, exceeded=output";
+            Err(call.refuse(StatusCode::BadRequest, &why))
+        }
+    }
+}
+
 /// A program answers a message.
 pub(super) fn answer<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
-    let (reaction, result) = match (call.switch("failed")?, call.switch("declined")?) {
+    let has_failed = call.switch("failed")?;
+    let fault = read_fault(call, has_failed)?;
+    let (reaction, result) = match (has_failed, call.switch("declined")?) {
         (false, false) => (Reaction::Answered, "answered"),
-        (true, false) => (Reaction::Failed, "failed"),
+        (true, false) => (Reaction::Failed(fault), "failed"),
         (false, true) => (Reaction::Declined, "declined"),
         (true, true) => return Err(call.invalid("declined", &"it does not go with failed=1")),
     };
@@ -224,8 +279,7 @@ pub(super) fn answer<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '
         }
         // The server refuses a body that is too long.
         Err(AnswerError::Unknown | AnswerError::TooLong) => {
-            const { assert!(ANSWER_TIMEOUT.as_millis() == 40_000) };
-            let why = "no such message waits for an answer: it was answered, or the 40 s for an answer are over";
+            let why = "no such message waits for an answer: it was answered, or its time is over";
             Err(call.refuse(StatusCode::NotFound, &why))
         }
     }

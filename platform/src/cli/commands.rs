@@ -21,7 +21,7 @@ const SHOW: Group = group(&[
 const ASK: Group = group(SHOW.options.split_at(2).1);
 
 const JSON_LINES: Opt = option!("json", "print JSON, one object a line");
-const TAG: Opt = option!("tag K=V,...", "only members with all of these tags");
+const TAG: Opt = option!("tag K=V,...", "only members with these tags; a key twice: either value");
 const TIMEOUT: Opt = option!("timeout TIME", "how long to wait for an answer; default 10s");
 const WAIT: Opt = option!("wait TIME", "give up after TIME, such as 0 or 30s; default: never");
 const START_DELAY: Opt = option!(
@@ -40,7 +40,7 @@ const fn group(options: &'static [Opt]) -> Group {
     Group { options, topic: None }
 }
 
-pub(super) static COMMANDS: [Command; 28] = [
+pub(super) static COMMANDS: [Command; 29] = [
     Command {
         page: page!(
             "agent [OPTION ...]",
@@ -180,13 +180,31 @@ pub(super) static COMMANDS: [Command; 28] = [
     },
     Command {
         page: page!(
+            "owner KEY ... [OPTION ...]",
+            "which member owns a key",
+            "Prints the name of a live member for each KEY. All nodes that know the same members name the same one, \
+             and few keys move when members come and go.\n\n\
+             example: midge owner shard-7 --tag role=worker"
+        ),
+        options: &[group(&[TAG, JSON_LINES]), ASK],
+        operands: Operands::ONE_OR_MORE,
+        run: requests::owner,
+    },
+    Command {
+        page: page!(
             "send [OPTION ...] [TEXT|-]",
             "ask a program on the leader",
             "Sends TEXT or stdin, 16 KiB at most, to midge inbox on the leader, and prints the answer. Exit status 1: \
              no answer.\n\n\
              example: midge send 'which shard is free?'"
         ),
-        options: &[group(&[TIMEOUT]), ASK],
+        options: &[
+            group(&[
+                option!("to NODE", "ask the member with this name or address instead"),
+                TIMEOUT,
+            ]),
+            ASK,
+        ],
         operands: Operands::OPTIONAL,
         run: requests::send,
     },
@@ -197,7 +215,16 @@ pub(super) static COMMANDS: [Command; 28] = [
             "Like midge send, but asks all live members. Exit status 1: some have not answered.\n\n\
              example: midge broadcast --tag role=web reload"
         ),
-        options: &[group(&[TAG, TIMEOUT, JSON_LINES]), ASK],
+        options: &[
+            group(&[
+                TAG,
+                option!("to NODE,...", "only the members with these names or addresses"),
+                option!("skip-self", "not this node"),
+                TIMEOUT,
+                JSON_LINES,
+            ]),
+            ASK,
+        ],
         operands: Operands::OPTIONAL,
         run: requests::broadcast,
     },
@@ -205,8 +232,8 @@ pub(super) static COMMANDS: [Command; 28] = [
         page: page!(
             "inbox [OPTION ...] --exec CMD",
             "answer messages with CMD",
-            "CMD has 30 s for a message. It finds the sender in MIDGE_MESSAGE_FROM, and the fencing token of the leader \
-             in MIDGE_TOKEN.\n\n\
+            "CMD has the time that the sender allows. It finds the sender in MIDGE_MESSAGE_FROM, and the fencing token \
+             of the leader in MIDGE_TOKEN.\n\n\
              example: midge inbox --exec ./answer"
         ),
         options: &[

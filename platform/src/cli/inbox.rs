@@ -1,10 +1,11 @@
 //! `midge inbox`: runs a program for each message, one after the other. The output of the program is the answer.
 
-use core::fmt;
+use core::{fmt, iter};
 use std::os::fd::AsFd;
 
 use midge::Duration;
 use midge::limits::MESSAGE_BYTES;
+use midge::message::Fault;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
@@ -18,15 +19,15 @@ use crate::programs::child::{
     CommandLine, Limits, Program, Task, check_command, next_ended, reap, reap_inherited,
 };
 use crate::programs::job::Signals;
-use crate::services::messages::ANSWER_TIMEOUT;
+use crate::services::messages::LATE_ANSWER;
 use crate::sys::logger::complain;
 use crate::sys::os::{self, Reason, Strings};
 use crate::sys::poll::{Events, Interest, Poll, Token};
 use crate::sys::socket::SocketPath;
 use crate::sys::text::parse_number;
 
-/// How long the program may run for one message.
-const TIME_LIMIT: Duration = Duration::from_secs(30);
+/// The program runs this much longer than its sender waits, because the agent knows that time only roughly.
+const SPARE_TIME: Duration = Duration::from_millis(100);
 
 /// The pause before the next request if the agent does not run or is busy.
 const RETRY_MS: u16 = 1_000;
@@ -97,14 +98,16 @@ impl Inbox {
     }
 
     fn handle_message(&mut self) {
-        let id = self.call.header("midge-id").and_then(|id| parse_number(id.as_bytes()));
-        let Some(id) = id else { return };
+        let number = |name| parse_number(self.call.header(name)?.as_bytes());
+        let (Some(id), Some(left_ms)) = (number("midge-id"), number("midge-left-ms")) else {
+            return;
+        };
+        let until = os::now() + Duration::from_millis(left_ms) + LATE_ANSWER;
         let mut space = [0; MESSAGE_BYTES];
-        let answer = self.execute(&mut space).map(|len| &space[..len]);
-        let query = if answer.is_some() { "" } else { "?failed=1" };
-        let until = os::now() + ANSWER_TIMEOUT;
+        let answer = self.execute(id, left_ms, &mut space).map(|len| &space[..len]);
+        let start = answering(id, answer.err());
         loop {
-            match self.ask(format_args!("POST /v1/inbox/{id}{query}"), answer.unwrap_or_default()) {
+            match self.ask(format_args!("{start}"), answer.unwrap_or_default()) {
                 Ok(..300) => return,
                 // The agent has ended, and has forgotten the message.
                 Err(error) if error.is_no_agent() => return,
@@ -120,8 +123,8 @@ impl Inbox {
         }
     }
 
-    /// Runs the program for the message in `call`. Returns the length of its answer, or `None` if it has failed.
-    fn execute(&mut self, answer: &mut [u8]) -> Option<usize> {
+    /// Runs the program for the message in `call`. Returns the length of its answer.
+    fn execute(&mut self, id: u64, left_ms: u64, answer: &mut [u8]) -> Result<usize, Fault> {
         let Self { path, command, environment, call, .. } = &*self;
         let header = |name| call.header(name).unwrap_or_default();
         let (kind, from, token) =
@@ -132,16 +135,20 @@ impl Inbox {
         let _ = fmt::write(
             &mut variables,
             format_args!(
-                "MIDGE_API={path}\0MIDGE_MESSAGE_KIND={kind}\0MIDGE_MESSAGE_FROM={from}\0{token_name}{token}{end}"
+                "MIDGE_API={path}\0MIDGE_MESSAGE_KIND={kind}\0MIDGE_MESSAGE_FROM={from}\0\
+                 MIDGE_MESSAGE_LEFT_MS={left_ms}\0{token_name}{token}{end}"
             ),
         );
         let (command, environment, variables) = (*command, *environment, variables.as_bytes());
         let program = Program { command, input: call.body(), variables, environment };
-        let limits = Limits { time: TIME_LIMIT, output_bytes: answer.len() };
+        let limits = Limits {
+            time: Duration::from_millis(left_ms) + SPARE_TIME,
+            output_bytes: answer.len(),
+        };
         let mut task = Task::default();
         if let Err(error) = task.start(&program, limits, os::now(), &self.poll, OUTPUT) {
             complain(format_args!("cannot start the program: {}", Reason(error)));
-            return None;
+            return Err(Fault::Unknown);
         }
         let mut events = Events::new();
         loop {
@@ -150,18 +157,22 @@ impl Inbox {
             let _ = self.poll.wait(&mut events, Some(timeout));
             task.handle_output(os::now(), answer);
             task.handle_timeout(os::now());
-            self.end_on_signal();
+            if let Some(signal) = self.ending_signal() {
+                drop(task);
+                // Otherwise, the sender would wait until its time is over.
+                let start = answering(id, Some(Fault::Signal(signal as u8)));
+                if let Ok(socket) = connect(&self.path) {
+                    let _ = self.call.send(socket, format_args!("{start}"), false, &[]);
+                }
+                die_of_signal(signal);
+            }
             while let Some((pid, ended)) = next_ended() {
                 let outcome = task.handle_end(os::now(), pid, ended, answer);
                 reap(pid);
-                match outcome {
-                    None => {}
-                    Some(outcome) if outcome.what.is_empty() => return Some(outcome.written),
-                    Some(outcome) => {
-                        complain(format_args!("the program has failed: {outcome}"));
-                        return None;
-                    }
-                }
+                let Some(outcome) = outcome else { continue };
+                let Some(fault) = outcome.fault(ended) else { return Ok(outcome.written) };
+                complain(format_args!("the program has failed: {outcome}"));
+                return Err(fault);
             }
         }
     }
@@ -183,17 +194,29 @@ impl Inbox {
         let sources = [self.signals.as_fd(), self.call.source().unwrap_or(self.signals.as_fd())];
         // An error does not matter: the caller tries again.
         let _ = poll(&mut sources.map(|source| PollFd::new(source, PollFlags::POLLIN)), timeout);
-        self.end_on_signal();
+        if let Some(signal) = self.ending_signal() {
+            die_of_signal(signal);
+        }
         // This would also reap a program that `execute` has started, but none runs now.
         reap_inherited();
     }
 
-    /// Ends this process if it has received a signal such as SIGTERM. A running program ends, too.
-    fn end_on_signal(&self) {
-        while let Some(received) = self.signals.next() {
-            if received.ends_programs() {
-                die_of_signal(received.signal);
-            }
-        }
+    /// A signal such as SIGTERM that this process has received.
+    fn ending_signal(&self) -> Option<i32> {
+        iter::from_fn(|| self.signals.next()).find(|it| it.ends_programs()).map(|it| it.signal)
     }
+}
+
+/// The method and the target of the request that answers a message.
+fn answering(id: u64, fault: Option<Fault>) -> impl fmt::Display {
+    fmt::from_fn(move |f| {
+        write!(f, "POST /v1/inbox/{id}?failed={}", u64::from(fault.is_some()))?;
+        match fault {
+            None | Some(Fault::Unknown) => Ok(()),
+            Some(Fault::Status(status)) => write!(f, "&status={}", u64::from(status)),
+            Some(Fault::Signal(signal)) => write!(f, "&signal={}", u64::from(signal)),
+            Some(Fault::Time) => f.write_str("&exceeded=time"),
+            Some(Fault::Output) => f.write_str("&exceeded=output"),
+        }
+    })
 }

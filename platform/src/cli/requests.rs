@@ -92,6 +92,15 @@ pub(super) fn members(options: &Options) -> Result<(), Failure> {
     show(options, format_args!("GET /v1/members?quiet={}{query}", u64::from(is_quiet)))
 }
 
+pub(super) fn owner(options: &Options) -> Result<(), Failure> {
+    let mut query = Query::default();
+    query.push_list(options, "tag")?;
+    let mut client = Client::new(options);
+    options.operands.iter().try_for_each(|key| {
+        write(client.ask(format_args!("GET /v1/owner?key={}{query}", Encoded(key)))?)
+    })
+}
+
 pub(super) fn stats(options: &Options) -> Result<(), Failure> {
     show(options, format_args!("GET /v1/stats"))
 }
@@ -272,13 +281,21 @@ pub(super) fn key(options: &Options) -> Result<(), Failure> {
 }
 
 pub(super) fn send(options: &Options) -> Result<(), Failure> {
-    send_message(options, "send", &mut |client| write(client.rest()?))
+    let mut query = Query::default();
+    if let Some(node) = options.last("to") {
+        query.push("&to=", node.text);
+    }
+    send_message(options, "send", &query, &mut |client| write(client.rest()?))
 }
 
 /// Prints the answers of members to stdout, and their errors to stderr. With `--json`, both go to stdout.
 pub(super) fn broadcast(options: &Options) -> Result<(), Failure> {
+    let mut query = Query::default();
+    query.push_list(options, "tag")?;
+    query.push_list(options, "to")?;
+    query.push("&skip_self=", if options.has("skip-self") { "1" } else { "0" });
     let mut result = Ok(());
-    send_message(options, "broadcast", &mut |client| {
+    send_message(options, "broadcast", &query, &mut |client| {
         client.lines(&mut |line| {
             // An answer begins with an address, so it cannot look like an error.
             let error = line.strip_prefix(b"! ");
@@ -298,11 +315,10 @@ pub(super) fn broadcast(options: &Options) -> Result<(), Failure> {
 fn send_message(
     options: &Options,
     route: &str,
+    query: &Query,
     read_answer: &mut dyn FnMut(&mut Client<'_>) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let timeout = options.time("timeout")?.unwrap_or(MESSAGE_TIMEOUT);
-    let mut query = Query::default();
-    query.push_list(options, "tag")?;
     // One byte more shows that the message is too long.
     let mut space = [0; MESSAGE_BYTES + 1];
     let mut client = Client::new(options);

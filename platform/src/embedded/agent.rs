@@ -6,18 +6,21 @@ use std::task::{Context, Poll};
 
 use midge::message::Kind;
 
+use super::async_handler::serve;
 use super::builder::Builder;
-use super::error::{Halted, TagError};
+use super::error::{Halted, JobError, OwnerError, TagError};
 use super::events::Events;
 use super::handler::{self, Handler, Message, Unanswered};
 use super::holders::{HoldersRequest, Unlock};
-use super::job::Job;
+use super::job::{self, Job};
 use super::lease::Lease;
 use super::lock::LockRequest;
 use super::member::{Member, tag_text};
 use super::request::{BroadcastRequest, SendRequest};
 use super::shared::{Ending, Shared, State, TagChange};
 use super::waiting::{Waiting, block_on};
+use crate::services::members::{self, Candidate, TagFilter};
+use crate::services::refusal::{Cause, Refusal};
 
 /// A running agent: the same as `midge agent`, in a thread of this process.
 ///
@@ -52,6 +55,30 @@ impl Agent {
         self.0.state().map_or_else(Vec::new, |state| state.members.values().cloned().collect())
     }
 
+    /// The live member with these tags that owns a key of 1 to 512 bytes. All nodes that know the same members name the
+    /// same one, and few keys move when members come and go. While news is under way, two nodes may each take
+    /// themselves for the owner: where that matters, take a [`lock`](Self::lock) for the key, too.
+    ///
+    /// A member needs all of the tags; a key of a tag that is given twice means either value. The call does not wait.
+    ///
+    /// # Errors
+    /// See [`OwnerError`].
+    pub fn owner(&self, key: &str, tags: &[(&str, &str)]) -> Result<Member, OwnerError> {
+        let error = |why: Refusal| match why.cause {
+            Cause::NotFound => OwnerError::NoMember,
+            _ => OwnerError::Invalid(why.text()),
+        };
+        let tags = Vec::from_iter(tags.iter().map(|(key, value)| tag_text(key, value))).join(",");
+        let state =
+            self.0.state().filter(|state| state.ended.is_none()).ok_or(OwnerError::Ended)?;
+        let live = state.members.values().filter(|it| it.is_live());
+        let live =
+            live.map(|it| Candidate { address: it.address.into(), name: &it.name, tags: &it.tags });
+        let owner =
+            members::owner(key, TagFilter::new(&tags).map_err(error)?, live).map_err(error)?;
+        state.members.get(&owner.into()).cloned().ok_or(OwnerError::NoMember)
+    }
+
     /// The leader of the cluster, as far as this node knows. Another node may lead by now. To know for certain whether
     /// this node leads, call [`lead`](Self::lead).
     #[must_use]
@@ -81,12 +108,32 @@ impl Agent {
     /// ends at once, and [`Job::check`] and [`Job::wait`] return the reason. The reason also goes to the log, or to
     /// stderr if the program logs nothing.
     ///
-    /// In an async program, the job can use the `block_on` of the runtime, and `.await` [`Lease::lost`].
+    /// An async program has [`while_leader_async`](Self::while_leader_async).
     ///
     /// # Panics
     /// The system has no room for another thread.
     pub fn while_leader(&self, job: impl FnMut(&Lease) + Send + 'static) -> Job {
         Job::start(Arc::clone(&self.0), job)
+    }
+
+    /// The same as [`while_leader`](Self::while_leader), for an async job. It runs within the returned future, on any
+    /// runtime: spawn or `.await` that, and drop it to cancel the job. It completes when the agent has ended. A panic of
+    /// the job is a panic of this future.
+    ///
+    /// When the lease ends, the future of the job is dropped, and not polled again. That stops neither a step that
+    /// blocks nor a task that the job has spawned, so writes still need the [token](Lease::token).
+    ///
+    /// # Errors
+    /// This node can never lead.
+    pub fn while_leader_async<F, J>(
+        &self,
+        job: J,
+    ) -> impl Future<Output = Result<(), JobError>> + use<F, J>
+    where
+        J: FnMut(Lease) -> F,
+        F: Future<Output = ()>,
+    {
+        job::run_async(Arc::clone(&self.0), job)
     }
 
     /// A request for a lock. Only one program in the cluster can hold the lock at a time, unless [`LockRequest::slots`]
@@ -132,8 +179,8 @@ impl Agent {
     /// Sets the function that answers messages to the leader while this node leads. An answer has 16 KiB at most. A
     /// second call replaces the function, and [`Handler::remove`] removes it.
     ///
-    /// The function runs in threads of its own, maybe several times at once. If it panics, fails, or takes more than
-    /// 40 s, the sender hears that the function has failed.
+    /// The function runs in threads of its own, maybe several times at once. If it panics or fails, the sender hears
+    /// that. The sender waits until [`Message::deadline`].
     ///
     /// A node works on up to 8 messages to the leader and 8 broadcasts at a time. Further messages wait. If a message
     /// still waits at the end of its sender's timeout, the sender hears that the node is busy.
@@ -173,6 +220,28 @@ impl Agent {
         function: impl Fn(&Message) -> Result<Vec<u8>, Unanswered> + Send + Sync + 'static,
     ) -> Handler {
         handler::set(&self.0, Kind::Broadcast, Arc::new(function))
+    }
+
+    /// The same as [`on_send`](Self::on_send), for an async function. Its calls run at the same time within the returned
+    /// future, on any runtime: spawn or `.await` that, and drop it to remove the function. It completes when the agent
+    /// has ended, or another function has replaced this one.
+    ///
+    /// After its [`Message::deadline`], a call is not polled again, but dropped.
+    pub fn on_send_async<F, A>(&self, function: A) -> impl Future<Output = ()> + use<F, A>
+    where
+        A: Fn(Message) -> F,
+        F: Future<Output = Result<Vec<u8>, Unanswered>>,
+    {
+        serve(&self.0, Kind::Send, function)
+    }
+
+    /// The same as [`on_send_async`](Self::on_send_async), for broadcasts.
+    pub fn on_broadcast_async<F, A>(&self, function: A) -> impl Future<Output = ()> + use<F, A>
+    where
+        A: Fn(Message) -> F,
+        F: Future<Output = Result<Vec<u8>, Unanswered>>,
+    {
+        serve(&self.0, Kind::Broadcast, function)
     }
 
     /// Sets a tag of this node, which all members see. Returns at once. The agent makes the change soon after.

@@ -199,13 +199,13 @@ pub enum MessageError {
     /// The receiver has no handler for this kind of message. Broadcasts and messages to the leader have separate
     /// handlers.
     NoHandler(String),
-    /// A handler has got the message, and has failed.
+    /// A handler has got the message, and has failed. The text says how, if the receiver tells.
     HandlerFailed(String),
     /// The receiver does not support messages: it is a `midge-mini`, for example.
     TooOld(String),
-    /// No live member has the tags that the broadcast asks for.
+    /// There is no such member, or no live member has the tags that the broadcast asks for.
     NoMember(String),
-    /// The message is too long, or a tag is wrong.
+    /// The message is too long, a tag is wrong, or several members have the name of the receiver.
     Invalid(String),
     /// This agent has not sent the message, because it is ending or has ended.
     Ended,
@@ -229,5 +229,29 @@ impl fmt::Display for MessageError {
 }
 
 impl Error for MessageError {}
+
+/// Why a key has no owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OwnerError {
+    /// No live member has the tags.
+    NoMember,
+    /// The key is empty or too long, or a tag is wrong.
+    Invalid(&'static str),
+    /// The agent has ended, so it does not know who is alive.
+    Ended,
+}
+
+impl fmt::Display for OwnerError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NoMember => crate::services::members::NONE_WITH_TAGS.text(),
+            Self::Invalid(text) => text,
+            Self::Ended => ENDED,
+        })
+    }
+}
+
+impl Error for OwnerError {}
 
 const ENDED: &str = "the agent is leaving, or has ended";

@@ -9,14 +9,16 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Instant;
 use std::{io, thread};
 
 use log::Level;
 use midge::limits::MESSAGE_BYTES;
-use midge::message::Kind;
+use midge::message::{Fault, Kind};
 
 use super::shared::{ANSWER_TIMEOUT, Shared, State};
+use super::waiting::Waiting;
 use crate::services::messages::Reaction;
 use crate::sys::logger::say;
 
@@ -37,6 +39,8 @@ pub struct Message {
     pub name: String,
     /// The fencing token of this node's leadership when the message arrived; `None` for a broadcast.
     pub token: Option<u64>,
+    /// When the sender stops waiting for the answer.
+    pub deadline: Instant,
     /// The content of the message.
     pub body: Vec<u8>,
 }
@@ -60,12 +64,18 @@ impl<E: fmt::Display> From<E> for Unanswered {
     }
 }
 
-pub(super) type Function = dyn Fn(&Message) -> Result<Vec<u8>, Unanswered> + Send + Sync;
+type Blocking = dyn Fn(&Message) -> Result<Vec<u8>, Unanswered> + Send + Sync;
+
+pub(super) enum Function {
+    Blocking(Arc<Blocking>),
+    /// A future of the program has the function, and takes the messages.
+    Async,
+}
 
 /// The handler of one kind of message.
 #[derive(Default)]
 pub(super) struct Answerer {
-    function: Option<Arc<Function>>,
+    function: Option<Function>,
     /// How many functions the program has set so far. This is also the number of the latest one.
     functions: u64,
     /// The agent's loop has seen that there is a function.
@@ -73,8 +83,8 @@ pub(super) struct Answerer {
     threads: usize,
     /// How many of the threads wait for a message. A thread that is just starting counts, too.
     waiting: usize,
-    /// Messages that no thread has taken yet, each with its number in the API. There are never more messages than
-    /// waiting threads.
+    /// Messages that no thread has taken yet, each with its number in the API. A blocking function gets no more
+    /// messages than threads wait.
     messages: VecDeque<(u64, Message)>,
 }
 
@@ -99,7 +109,7 @@ impl Answerer {
     }
 
     pub(super) fn has_room(&self) -> bool {
-        self.messages.len() < self.waiting
+        matches!(self.function, Some(Function::Async)) || self.messages.len() < self.waiting
     }
 
     pub(super) fn give(&mut self, number: u64, message: Message) {
@@ -121,6 +131,35 @@ pub(super) struct Reacted {
     pub(super) body: Vec<u8>,
 }
 
+impl Reacted {
+    /// `result` is `None` after a panic, which the panic hook of the program has reported.
+    pub(super) fn new(number: u64, result: Option<Result<Vec<u8>, Unanswered>>) -> Self {
+        let reaction = match result {
+            Some(Ok(body)) if body.len() <= MESSAGE_BYTES => {
+                return Self { number, reaction: Reaction::Answered, body };
+            }
+            Some(Ok(body)) => {
+                let bytes = body.len();
+                complain(format_args!(
+                    "its answer has {bytes} bytes, and {MESSAGE_BYTES} is the most"
+                ));
+                Reaction::Failed(Fault::Output)
+            }
+            Some(Err(Unanswered::Declined)) => Reaction::Declined,
+            Some(Err(Unanswered::Failed(why))) => {
+                complain(format_args!("{why}"));
+                Reaction::Failed(Fault::Unknown)
+            }
+            None => Reaction::Failed(Fault::Unknown),
+        };
+        Self::without_answer(number, reaction)
+    }
+
+    pub(super) fn without_answer(number: u64, reaction: Reaction) -> Self {
+        Self { number, reaction, body: Vec::new() }
+    }
+}
+
 /// This value can remove a function that was set with [`Agent::on_send`](super::Agent::on_send) or
 /// [`Agent::on_broadcast`](super::Agent::on_broadcast). If the value is dropped, the function still answers.
 #[derive(Debug)]
@@ -131,9 +170,58 @@ pub struct Handler {
 }
 
 impl Handler {
+    /// Sets the function for a kind of message.
+    pub(super) fn new(shared: &Arc<Shared>, kind: Kind, function: Function) -> Self {
+        let mut set = Self { shared: Arc::clone(shared), kind, number: 0 };
+        let Some(mut state) = shared.state() else { return set };
+        let handler = &mut state.handlers[kind as usize];
+        let needs_thread = matches!(function, Function::Blocking(_)) && handler.reserve_thread();
+        let before = handler.function.replace(function);
+        handler.functions += 1;
+        set.number = handler.functions;
+        // The threads or the future of the former function may have to end.
+        shared.announce(state);
+        // This drop may run code of the program, which may lock the state. So the state must be unlocked here.
+        drop(before);
+        if needs_thread {
+            start(shared, kind).expect("the system has room for a thread");
+        }
+        shared.wake_loop();
+        set
+    }
+
+    /// The next message for an async function; `None` if that is replaced, or the agent has ended.
+    pub(super) fn poll_message(
+        &self,
+        waiting: &mut Waiting,
+        context: &Context<'_>,
+    ) -> Poll<Option<(u64, Message)>> {
+        let find = |state: &mut State| {
+            let handler = &mut state.handlers[self.kind as usize];
+            let is_over = state.ended.is_some() || handler.functions != self.number;
+            if is_over { Some(None) } else { handler.messages.pop_front().map(Some) }
+        };
+        waiting.poll(&self.shared, context, find).map(Option::flatten)
+    }
+
+    pub(super) fn has_agent_ended(&self) -> bool {
+        self.shared.state().is_none_or(|state| state.ended.is_some())
+    }
+
+    pub(super) fn react(&self, reacted: Reacted) {
+        if let Some(mut state) = self.shared.state() {
+            state.reactions.push(reacted);
+            self.shared.wake_loop();
+        }
+    }
+
     /// Removes the function. It still answers the messages that it has got, but gets no others: their senders hear that
     /// nothing answers. If the program has replaced the function by another one, that one stays.
     pub fn remove(self) {
+        self.unset();
+    }
+
+    pub(super) fn unset(&self) {
         let Some(mut state) = self.shared.state() else { return };
         let State { handlers, reactions, .. } = &mut *state;
         let handler = &mut handlers[self.kind as usize];
@@ -142,7 +230,7 @@ impl Handler {
         }
         let function = handler.function.take();
         handler.is_known = false;
-        let declined = |(number, _)| Reacted { number, reaction: Reaction::Declined, body: vec![] };
+        let declined = |(number, _)| Reacted::without_answer(number, Reaction::Declined);
         reactions.extend(handler.messages.drain(..).map(declined));
         // The waiting threads see that there is no function, and end.
         self.shared.announce(state);
@@ -154,21 +242,8 @@ impl Handler {
 
 /// Sets the function for a kind of message. Waits until the loop has seen the function, but no longer than
 /// [`ANSWER_TIMEOUT`]. So a message that arrives after this call is not refused.
-pub(super) fn set(shared: &Arc<Shared>, kind: Kind, function: Arc<Function>) -> Handler {
-    let mut set = Handler { shared: Arc::clone(shared), kind, number: 0 };
-    let Some(mut state) = shared.state() else { return set };
-    let handler = &mut state.handlers[kind as usize];
-    let before = handler.function.replace(function);
-    handler.functions += 1;
-    set.number = handler.functions;
-    let needs_thread = handler.reserve_thread();
-    drop(state);
-    // This drop may run code of the program, which may lock the state. So the state must be unlocked here.
-    drop(before);
-    if needs_thread {
-        start(shared, kind).expect("the system has room for a thread");
-    }
-    shared.wake_loop();
+pub(super) fn set(shared: &Arc<Shared>, kind: Kind, function: Arc<Blocking>) -> Handler {
+    let set = Handler::new(shared, kind, Function::Blocking(function));
     shared.wait(Some(Instant::now() + ANSWER_TIMEOUT), |state| {
         (state.handlers[kind as usize].is_known || state.ended.is_some()).then_some(())
     });
@@ -199,12 +274,12 @@ enum Next {
     Message {
         number: u64,
         message: Message,
-        function: Arc<Function>,
+        function: Arc<Blocking>,
         needs_thread: bool,
     },
     /// The thread has to end. If the agent has ended, the first thread that notices this gets the function. The thread
     /// drops it when the state is unlocked, because the drop may run code of the program.
-    End(#[expect(dead_code, reason = "it is only dropped")] Option<Arc<Function>>),
+    End(#[expect(dead_code, reason = "it is only dropped")] Option<Function>),
 }
 
 /// Waits for a message and handles it. Returns whether this thread has to wait for another message.
@@ -223,23 +298,9 @@ fn handle_next(shared: &Arc<Shared>, kind: Kind) -> bool {
     let result = catch_unwind(AssertUnwindSafe(|| function(&message)));
     // This drop may run code of the program, which may lock the state. So the state must be unlocked here.
     drop(function);
-    let (reaction, body) = match result {
-        Ok(Ok(body)) if body.len() <= MESSAGE_BYTES => (Reaction::Answered, body),
-        Ok(Ok(body)) => {
-            let bytes = body.len();
-            complain(format_args!("its answer has {bytes} bytes, and {MESSAGE_BYTES} is the most"));
-            (Reaction::Failed, Vec::new())
-        }
-        Ok(Err(Unanswered::Declined)) => (Reaction::Declined, Vec::new()),
-        Ok(Err(Unanswered::Failed(why))) => {
-            complain(format_args!("{why}"));
-            (Reaction::Failed, Vec::new())
-        }
-        // The panic hook of the program has reported the panic.
-        Err(_) => (Reaction::Failed, Vec::new()),
-    };
+    let reacted = Reacted::new(number, result.ok());
     let Some(mut state) = shared.state() else { return false };
-    state.reactions.push(Reacted { number, reaction, body });
+    state.reactions.push(reacted);
     let handler = &mut state.handlers[kind as usize];
     let goes_on = handler.waiting < SPARE;
     if goes_on {
@@ -257,7 +318,7 @@ fn next(state: &mut State, kind: Kind) -> Option<Next> {
     if state.ended.is_some() {
         return Some(Next::End(handler.function.take()));
     }
-    let Some(function) = &handler.function else {
+    let Some(Function::Blocking(function)) = &handler.function else {
         handler.threads -= 1;
         handler.waiting -= 1;
         return Some(Next::End(None));

@@ -1,8 +1,9 @@
 //! A job that runs while this node leads.
 
+use std::future::poll_fn;
 use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
@@ -37,6 +38,19 @@ struct Inner {
 }
 
 impl Inner {
+    fn new(shared: Arc<Shared>) -> Arc<Self> {
+        let (is_cancelled, has_ended) = (AtomicBool::new(false), AtomicBool::new(false));
+        let number = shared.state().map_or(0, |mut state| state.jobs.add(os::now()));
+        let error = OnceLock::new();
+        let inner = Arc::new(Self { shared, number, error, is_cancelled, has_ended });
+        if let Some(state) = inner.shared.state() {
+            // The caller can check the job before its thread has run.
+            inner.has_failed(&state);
+            inner.shared.wake_loop();
+        }
+        inner
+    }
+
     /// Sets a flag, and wakes all that wait for it.
     fn set(&self, flag: &AtomicBool) {
         flag.store(true, Ordering::Relaxed);
@@ -73,33 +87,37 @@ impl Inner {
         }
     }
 
+    /// Waits for a lease with another token than `last_token`, and returns it with the number of its beginning. `None`
+    /// if the job is over.
+    async fn next_lease(&self, last_token: u64) -> Option<(Lease, u64)> {
+        Lease::want(&self.shared);
+        let find = |state: &mut State| {
+            if self.is_over(state) {
+                return Some(None);
+            }
+            let token = leader_token(state).filter(|token| *token != last_token)?;
+            Some(Some((Lease::new(&self.shared, token), state.lease.beginnings)))
+        };
+        self.shared.until(find).await.flatten()
+    }
+
+    /// If the lease ended before the job returned, the job may have stopped early. So it runs again if this node gets
+    /// another lease in the same leadership.
+    fn has_kept_lease(&self, beginning: u64) -> bool {
+        let has =
+            |state: &State| leader_token(state).is_some() && state.lease.beginnings == beginning;
+        self.shared.state().is_some_and(|state| has(&state))
+    }
+
     /// Runs the job once in each leadership. If the job panics, or its lease ends before the job returns, the job runs
     /// again.
     fn run(&self, mut job: impl FnMut(&Lease)) {
         let shared = &self.shared;
         let mut last_token = 0;
-        loop {
-            // The agent's loop updates `State::lease` only after a first call of `Lease::now`.
-            let _ = Lease::now(shared);
-            let next = shared.wait(None, |state| {
-                if self.is_over(state) {
-                    return Some(None);
-                }
-                let token = leader_token(state).filter(|token| *token != last_token)?;
-                Some(Some((token, state.lease.beginnings)))
-            });
-            let Some(Some((token, beginning))) = next else { return };
-            let Some(lease) = Lease::now(shared).filter(|lease| lease.token() == token) else {
-                continue;
-            };
+        while let Some((lease, beginning)) = block_on(self.next_lease(last_token)) {
             if catch_unwind(AssertUnwindSafe(|| job(&lease))).is_ok() {
-                // If the lease ended before the job returned, the job may have stopped early. So it runs again if this
-                // node gets another lease in the same leadership.
-                let has_kept_lease = |state: &State| {
-                    leader_token(state).is_some() && state.lease.beginnings == beginning
-                };
-                if shared.state().is_some_and(|state| has_kept_lease(&state)) {
-                    last_token = token;
+                if self.has_kept_lease(beginning) {
+                    last_token = lease.token();
                 }
             } else {
                 // The program's panic hook has already reported the panic. The job runs again after a pause.
@@ -110,7 +128,30 @@ impl Inner {
     }
 }
 
-/// Sets [`Inner::has_ended`] when the thread ends, even if the drop of the job panics.
+/// See [`Agent::while_leader_async`](super::Agent::while_leader_async).
+pub(super) async fn run_async<F: Future<Output = ()>>(
+    shared: Arc<Shared>,
+    mut job: impl FnMut(Lease) -> F,
+) -> Result<(), JobError> {
+    let ended = Ended(Inner::new(shared));
+    let (inner, mut last_token) = (&ended.0, 0);
+    while let Some((lease, beginning)) = inner.next_lease(last_token).await {
+        let (token, mut lost) = (lease.token(), lease.lost());
+        let mut run = pin!(job(lease));
+        // The lease comes first, so that no step of the job begins without it.
+        poll_fn(|context| match Pin::new(&mut lost).poll(context) {
+            Poll::Pending => run.as_mut().poll(context),
+            lost => lost,
+        })
+        .await;
+        if inner.has_kept_lease(beginning) {
+            last_token = token;
+        }
+    }
+    Job(Arc::clone(inner)).check()
+}
+
+/// Sets [`Inner::has_ended`] when the thread or the future ends, even if the drop of the job panics.
 struct Ended(Arc<Inner>);
 
 impl Drop for Ended {
@@ -127,15 +168,7 @@ impl Drop for Ended {
 
 impl Job {
     pub(super) fn start(shared: Arc<Shared>, job: impl FnMut(&Lease) + Send + 'static) -> Self {
-        let (is_cancelled, has_ended) = (AtomicBool::new(false), AtomicBool::new(false));
-        let number = shared.state().map_or(0, |mut state| state.jobs.add(os::now()));
-        let error = OnceLock::new();
-        let inner = Arc::new(Inner { shared, number, error, is_cancelled, has_ended });
-        if let Some(state) = inner.shared.state() {
-            // The caller can check the job before its thread has run.
-            inner.has_failed(&state);
-            inner.shared.wake_loop();
-        }
+        let inner = Inner::new(shared);
         let ended = Ended(Arc::clone(&inner));
         let thread = thread::Builder::new().name("midge-job".into());
         let spawned = thread.spawn(move || ended.0.run(job));

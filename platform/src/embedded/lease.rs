@@ -24,18 +24,27 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// The present lease, if this node leads.
-    pub(super) fn now(shared: &Arc<Shared>) -> Option<Self> {
-        let mut state = shared.state()?;
-        if !state.lease.is_wanted {
+    pub(super) fn new(shared: &Arc<Shared>, token: u64) -> Self {
+        Self { shared: Arc::clone(shared), token }
+    }
+
+    /// The agent's loop updates [`State::lease`] only after this call.
+    pub(super) fn want(shared: &Shared) {
+        if let Some(mut state) = shared.state()
+            && !state.lease.is_wanted
+        {
             state.lease.is_wanted = true;
             shared.wake_loop();
         }
-        drop(state);
+    }
+
+    /// The present lease, if this node leads.
+    pub(super) fn now(shared: &Arc<Shared>) -> Option<Self> {
+        Self::want(shared);
         let token = shared.wait(Some(Instant::now() + ANSWER_TIMEOUT), |state| {
             (state.lease.is_known || state.ended.is_some()).then(|| leader_token(state))
         });
-        Some(Self { shared: Arc::clone(shared), token: token.flatten()? })
+        Some(Self::new(shared, token.flatten()?))
     }
 
     /// The fencing token: a later leader has a greater one.

@@ -1,6 +1,8 @@
 //! The messages of the program that embeds the agent. The agent's loop sends them, and gives received messages to the
 //! handlers of the program.
 
+use std::time;
+
 use midge::Instant;
 use midge::message::Kind;
 
@@ -10,8 +12,10 @@ use super::request::{Call, MemberAnswer, Stage, Wanted};
 use super::shared::State;
 use crate::api::Api;
 use crate::runtime::CAPACITY;
-use crate::services::messages::{AnswerError, Kinds, Outcome, Progress, Received};
+use crate::services::members::TagFilter;
+use crate::services::messages::{AnswerError, Kinds, Outcome, Progress, Received, Receivers};
 use crate::services::refusal::{Cause, Refusal};
+use crate::sys::text::Excerpt;
 
 const KINDS: [(Kind, Kinds); 2] = [(Kind::Send, Kinds::SEND), (Kind::Broadcast, Kinds::BROADCAST)];
 
@@ -46,13 +50,22 @@ impl Listening {
             while handler.has_room()
                 && let Some(number) = api.messages.next_request(api.node, &now, kinds, COMES_BACK)
             {
-                let Some(Received { from, token, body, .. }) = api.messages.received(number) else {
+                let Some(Received { from, token, deadline, body, .. }) =
+                    api.messages.received(number)
+                else {
                     continue;
                 };
                 let name = api.node.member(from).map_or("", |member| member.name);
                 let token = (token > 0).then_some(token);
-                let message =
-                    Message { from: from.into(), name: name.into(), token, body: body.to_vec() };
+                let left = time::Duration::from_micros(deadline.since(api.now).as_micros());
+                let deadline = time::Instant::now() + left;
+                let message = Message {
+                    from: from.into(),
+                    name: name.into(),
+                    token,
+                    deadline,
+                    body: body.to_vec(),
+                };
                 handler.give(number, message);
                 has_changed = true;
             }
@@ -92,7 +105,7 @@ pub(super) fn follow_calls(api: &mut Api<'_, CAPACITY>, state: &mut State) -> bo
 fn follow_call(api: &mut Api<'_, CAPACITY>, call: &mut Call) -> bool {
     match &call.stage {
         Stage::Wanted(wanted) => {
-            call.stage = start(api, wanted);
+            call.stage = start(api, wanted).map_or_else(Stage::Refused, Stage::Open);
             true
         }
         Stage::Open(number) => {
@@ -102,7 +115,7 @@ fn follow_call(api: &mut Api<'_, CAPACITY>, call: &mut Call) -> bool {
                 let is_complete = match api.messages.progress(number) {
                     Progress::Waits => return has_changed,
                     Progress::Next(outcome) => {
-                        let answer = read(api, outcome, call.is_to_leader);
+                        let answer = read(api, outcome);
                         call.answers.push_back(answer);
                         api.messages.finish_outcome(number);
                         has_changed = true;
@@ -124,35 +137,39 @@ fn follow_call(api: &mut Api<'_, CAPACITY>, call: &mut Call) -> bool {
     }
 }
 
-fn start(api: &mut Api<'_, CAPACITY>, wanted: &Wanted) -> Stage {
-    let (body, timeout) = (&wanted.body, wanted.timeout());
-    let called = match &wanted.tags {
-        Some(tags) => api.messages.broadcast(api.node, api.now, tags, body, timeout),
-        None => api.messages.send(api.node, api.now, api.about.started, body, timeout),
+fn start(api: &mut Api<'_, CAPACITY>, wanted: &Wanted) -> Result<u32, MessageError> {
+    let (body, timeout, tags) = (&wanted.body, wanted.timeout(), wanted.tags.join(","));
+    let wrong = |what: &str, text: &str, why: Refusal| {
+        error(why.cause, format!("{what} '{}': {}", Excerpt(text), why.text()))
     };
-    called.map_or_else(|why| Stage::Refused(refusal(api, &why)), Stage::Open)
+    let called = if wanted.is_to_leader {
+        api.messages.send(api.node, api.now, api.about.started, body, timeout)
+    } else {
+        let filter = TagFilter::new(&tags).map_err(|why| wrong("tag", &tags, why))?;
+        let mut receivers = Receivers::new(filter, wanted.skips_self);
+        for node in &wanted.to {
+            receivers.name(api.node, node).map_err(|why| wrong("to", node, why))?;
+        }
+        api.messages.broadcast(api.node, api.now, &receivers, body, timeout)
+    };
+    called.map_err(|why| refusal(api, &why))
 }
 
-fn read(api: &Api<'_, CAPACITY>, outcome: Outcome<'_>, is_to_leader: bool) -> MemberAnswer {
-    let Outcome { from, result } = outcome;
-    let name = api.node.member(from).map_or("", |member| member.name);
-    let mut token = 0;
-    let result = match result {
-        Ok((body, leadership_token)) => {
-            token = leadership_token;
-            Ok(body.to_vec())
-        }
-        Err(failure) if is_to_leader => {
-            Err(refusal(api, &Refusal::of_leader(api.node, &api.clocks(), failure)))
-        }
-        Err(failure) => Err(refusal(api, &failure.into())),
+fn read(api: &Api<'_, CAPACITY>, outcome: Outcome<'_>) -> MemberAnswer {
+    let name = api.node.member(outcome.from).map_or("", |member| member.name);
+    let (result, token) = match outcome.explained(api.node, &api.clocks()) {
+        Ok((body, token)) => (Ok(body.to_vec()), token),
+        Err(why) => (Err(refusal(api, &why)), 0),
     };
-    MemberAnswer { from: from.into(), name: name.into(), result, token }
+    MemberAnswer { from: outcome.from.into(), name: name.into(), result, token }
 }
 
 fn refusal(api: &Api<'_, CAPACITY>, why: &Refusal) -> MessageError {
-    let text = api.explain(why);
-    match why.cause {
+    error(why.cause, api.explain(why))
+}
+
+fn error(cause: Cause, text: String) -> MessageError {
+    match cause {
         Cause::Leaving => MessageError::Ended,
         Cause::NoAnswer => MessageError::Lost(text),
         Cause::Unreachable => MessageError::Unreachable(text),
@@ -160,7 +177,7 @@ fn refusal(api: &Api<'_, CAPACITY>, why: &Refusal) -> MessageError {
         Cause::NoProgram => MessageError::NoHandler(text),
         Cause::TooOld | Cause::OldLeader => MessageError::TooOld(text),
         Cause::ProgramFailed => MessageError::HandlerFailed(text),
-        Cause::Invalid | Cause::TooLong => MessageError::Invalid(text),
+        Cause::Invalid | Cause::TooLong | Cause::Conflict => MessageError::Invalid(text),
         Cause::NotFound => MessageError::NoMember(text),
         _ => MessageError::NoLeader(text),
     }

@@ -13,6 +13,7 @@
 //! - the other modules: the types that the program uses
 
 mod agent;
+mod async_handler;
 mod builder;
 mod claim_store;
 mod error;
@@ -34,7 +35,7 @@ mod waiting;
 pub use agent::{Agent, Shutdown};
 pub use builder::Builder;
 pub use claim_store::{ClaimCall, ClaimResult};
-pub use error::{Halted, JobError, LockError, MessageError, StartError, TagError};
+pub use error::{Halted, JobError, LockError, MessageError, OwnerError, StartError, TagError};
 pub use events::{EventStream, Events};
 pub use handler::{Handler, Message, Unanswered};
 pub use holders::{Holder, Holders, HoldersRequest, Unlock};

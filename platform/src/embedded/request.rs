@@ -12,6 +12,7 @@ use super::error::MessageError;
 use super::member::tag_text;
 use super::shared::{Shared, State};
 use super::waiting::{Pending, Waiting, block_on};
+use crate::services::messages::ANSWER_LOST;
 
 /// How long a request waits for answers by default.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -22,15 +23,26 @@ const LONGEST_TIMEOUT: Duration = Duration::from_secs(3_600);
 /// What the program wants to send.
 #[derive(Clone, Debug)]
 pub(super) struct Wanted {
-    /// The tags that a receiver needs. `None` = the message goes to the leader.
-    pub(super) tags: Option<String>,
+    pub(super) is_to_leader: bool,
+    /// The tags that a receiver needs.
+    pub(super) tags: Vec<String>,
+    /// The receivers; empty for all live members.
+    pub(super) to: Vec<String>,
+    pub(super) skips_self: bool,
     pub(super) body: Vec<u8>,
     timeout: Duration,
 }
 
 impl Wanted {
-    fn new(tags: Option<String>, body: Vec<u8>) -> Self {
-        Self { tags, body, timeout: TIMEOUT }
+    fn new(is_to_leader: bool, body: Vec<u8>) -> Self {
+        Self {
+            is_to_leader,
+            tags: Vec::new(),
+            to: Vec::new(),
+            skips_self: false,
+            body,
+            timeout: TIMEOUT,
+        }
     }
 
     pub(super) fn timeout(&self) -> midge::Duration {
@@ -58,7 +70,6 @@ pub(super) enum Stage {
 /// A request, until the program and the loop have both finished with it.
 #[derive(Debug)]
 pub(super) struct Call {
-    pub(super) is_to_leader: bool,
     pub(super) stage: Stage,
     /// The answers that the program has not read yet.
     pub(super) answers: VecDeque<MemberAnswer>,
@@ -74,7 +85,14 @@ pub struct SendRequest {
 
 impl SendRequest {
     pub(super) fn new(shared: Arc<Shared>, body: Vec<u8>) -> Self {
-        Self { shared, wanted: Wanted::new(None, body) }
+        Self { shared, wanted: Wanted::new(true, body) }
+    }
+
+    /// Asks the member with this name or address instead of the leader. It gets the message as a broadcast: see
+    /// [`Agent::on_broadcast`](super::Agent::on_broadcast).
+    pub fn to(mut self, node: impl ToString) -> Self {
+        (self.wanted.is_to_leader, self.wanted.to) = (false, vec![node.to_string()]);
+        self
     }
 
     /// How long to wait for the answer: 10 s by default, an hour at most.
@@ -108,7 +126,7 @@ impl IntoFuture for SendRequest {
     }
 }
 
-/// The answer of the leader.
+/// The answer of the leader, or of the member that was asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Answer {
@@ -116,7 +134,7 @@ pub struct Answer {
     pub from: SocketAddr,
     /// Its name.
     pub name: String,
-    /// The fencing token of its leadership.
+    /// The fencing token of its leadership; 0 with [`SendRequest::to`].
     pub token: u64,
     /// What its handler has returned.
     pub body: Vec<u8>,
@@ -132,14 +150,25 @@ pub struct BroadcastRequest {
 
 impl BroadcastRequest {
     pub(super) fn new(shared: Arc<Shared>, body: Vec<u8>) -> Self {
-        Self { shared, wanted: Wanted::new(Some(String::new()), body) }
+        Self { shared, wanted: Wanted::new(false, body) }
     }
 
-    /// Only members with this tag get the message. With several tags, a member needs all of them.
+    /// Only members with this tag get the message. With several tags, a member needs all of them. A key that is
+    /// given twice means either value.
     pub fn tag(mut self, key: &str, value: &str) -> Self {
-        let tags = self.wanted.tags.get_or_insert_default();
-        let comma = if tags.is_empty() { "" } else { "," };
-        *tags = format!("{tags}{comma}{}", tag_text(key, value));
+        self.wanted.tags.push(tag_text(key, value));
+        self
+    }
+
+    /// Only the member with this name or address gets the message. Further calls add others, up to 32.
+    pub fn to(mut self, node: impl ToString) -> Self {
+        self.wanted.to.push(node.to_string());
+        self
+    }
+
+    /// This node does not get the message.
+    pub fn skip_self(mut self) -> Self {
+        self.wanted.skips_self = true;
         self
     }
 
@@ -265,9 +294,8 @@ impl Entry {
     fn new(shared: Arc<Shared>, wanted: Wanted) -> Self {
         let mut number = 0;
         if let Some(mut state) = shared.state() {
-            let is_to_leader = wanted.tags.is_none();
             let stage = Stage::Wanted(wanted);
-            number = state.calls.add(Call { is_to_leader, stage, answers: VecDeque::new() });
+            number = state.calls.add(Call { stage, answers: VecDeque::new() });
             drop(state);
             shared.wake_loop();
         }
@@ -307,13 +335,10 @@ impl Entry {
             Stage::Wanted(_) | Stage::Open(_) if !has_ended => None,
             Stage::Wanted(_) => Some(Err(MessageError::Ended)),
             Stage::Refused(error) => Some(Err(error.clone())),
-            _ => Some(Err(MessageError::Lost(LOST.into()))),
+            _ => Some(Err(MessageError::Lost(ANSWER_LOST.text().into()))),
         }
     }
 }
-
-const LOST: &str = "this agent has ended, or has dropped the answer; \
-                    the leader may have handled the message or not";
 
 impl Drop for Entry {
     fn drop(&mut self) {

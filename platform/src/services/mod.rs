@@ -4,6 +4,7 @@ pub(crate) mod events;
 mod hooks;
 pub mod keys;
 pub(crate) mod locks;
+pub(crate) mod members;
 pub(crate) mod messages;
 pub(crate) mod refusal;
 pub mod tags;

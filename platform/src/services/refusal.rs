@@ -4,7 +4,7 @@
 use core::fmt;
 
 use midge::council::Now;
-use midge::message::Failure;
+use midge::message::{Failure, Fault};
 use midge::{Address, Node, Validity};
 
 /// What a client can tell apart.
@@ -51,7 +51,8 @@ pub(crate) struct Refusal {
 enum Detail {
     Nothing,
     Holder(Address),
-    Failure(Failure),
+    /// Why a message has no answer, and whether its time is over.
+    Failure(Failure, bool),
     /// Why no node leads.
     Summary,
 }
@@ -71,15 +72,25 @@ impl Refusal {
         Self { cause: Cause::Held, text: "the lock is held", detail: Detail::Holder(holder) }
     }
 
-    /// Why the leader has not answered a message.
-    pub(crate) fn of_leader<const N: usize>(node: &Node<N>, now: &Now, failure: Failure) -> Self {
+    /// Why a member has not answered a message. `is_overdue` says that the time of the message is over.
+    pub(super) fn of_member(failure: Failure, is_overdue: bool) -> Self {
+        let cause = describe(failure, is_overdue).0;
+        Self { cause, text: "", detail: Detail::Failure(failure, is_overdue) }
+    }
+
+    /// The same for the leader.
+    pub(super) fn of_leader<const N: usize>(
+        node: &Node<N>,
+        now: &Now,
+        failure: Failure,
+        is_overdue: bool,
+    ) -> Self {
         if let (Failure::NoLeader | Failure::TooOld, Err(refusal)) =
             (failure, check_leader(node, now))
         {
             return refusal;
         }
-        let cause = Self::from(failure).cause;
-        Self { cause, detail: Detail::Failure(failure), ..Self::SILENT_LEADER }
+        Self { text: "the leader has not answered: ", ..Self::of_member(failure, is_overdue) }
     }
 
     /// The words, without names and other details.
@@ -101,7 +112,21 @@ impl Refusal {
                     let name = node.member(holder).map_or("", |member| member.name);
                     write!(f, " by {name}{}{holder}", if name.is_empty() { "" } else { ", " })
                 }
-                Detail::Failure(failure) => write!(f, ": {}", Self::from(failure).text),
+                Detail::Failure(failure, is_overdue) => {
+                    f.write_str(describe(failure, is_overdue).1)?;
+                    let Failure::ProgramFailed(fault) = failure else { return Ok(()) };
+                    match fault {
+                        Fault::Unknown => Ok(()),
+                        Fault::Status(status) => write!(f, ": exit status {}", u64::from(status)),
+                        Fault::Signal(signal) => {
+                            write!(f, ": killed by signal {}", u64::from(signal))
+                        }
+                        Fault::Time => f.write_str(": its time limit is over"),
+                        Fault::Output => {
+                            f.write_str(": too much output; an answer has at most 16384 bytes")
+                        }
+                    }
+                }
                 Detail::Summary => summary.fmt(f),
             }
         })
@@ -109,26 +134,26 @@ impl Refusal {
 }
 
 /// In the text, "it" is the receiver of the message.
-impl From<Failure> for Refusal {
-    fn from(failure: Failure) -> Self {
-        let (cause, text) = match failure {
-            Failure::Lost => (
-                Cause::NoAnswer,
-                "it took too long, or it has restarted; it may have handled the message or not",
-            ),
-            Failure::NoLeader => (Cause::Leaderless, "no leader took the message in time"),
-            Failure::Unreachable => (Cause::Unreachable, "it could not be reached"),
-            Failure::Busy => (Cause::ReceiverBusy, "its programs had no room for the message"),
-            Failure::NoHandler => {
-                (Cause::NoProgram, "no program there takes messages; start one with midge inbox")
-            }
-            Failure::TooOld => (
-                Cause::TooOld,
-                "it does not support messages: upgrade it, unless it is a midge-mini",
-            ),
-            Failure::ProgramFailed => (Cause::ProgramFailed, "its program has failed"),
-        };
-        Self::new(cause, text)
+const fn describe(failure: Failure, is_overdue: bool) -> (Cause, &'static str) {
+    match failure {
+        Failure::Lost if is_overdue => (
+            Cause::NoAnswer,
+            "it took too long: the time limit is over; it may have handled the message or not",
+        ),
+        Failure::Lost => (
+            Cause::NoAnswer,
+            "it has restarted, or the contact is lost; it may have handled the message or not",
+        ),
+        Failure::NoLeader => (Cause::Leaderless, "no leader took the message in time"),
+        Failure::Unreachable => (Cause::Unreachable, "it could not be reached"),
+        Failure::Busy => (Cause::ReceiverBusy, "its programs had no room for the message"),
+        Failure::NoHandler => {
+            (Cause::NoProgram, "no program there takes messages; start one with midge inbox")
+        }
+        Failure::TooOld => {
+            (Cause::TooOld, "it does not support messages: upgrade it, unless it is a midge-mini")
+        }
+        Failure::ProgramFailed(_) => (Cause::ProgramFailed, "its program has failed"),
     }
 }
 

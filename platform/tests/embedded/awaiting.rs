@@ -88,3 +88,73 @@ fn agent_ends_if_the_future_of_its_start_is_dropped() {
         thread::sleep(Duration::from_millis(10));
     }
 }
+
+#[test]
+fn async_handler_works_on_several_messages_in_the_runtime_of_the_program() {
+    let directory = Directory::new();
+    let (first, second) = pair(&directory);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
+    runtime.expect("a runtime").block_on(async {
+        let handler = tokio::spawn(first.on_send_async(|message| async move {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            match &*message.body {
+                b"hang" => std::future::pending().await,
+                b"panic" => panic!("this panic is a part of the test"),
+                _ => Ok(message.body),
+            }
+        }));
+        let hanging = first.send("hang").timeout(2 * LONG).into_future();
+        let error = second.send("panic").await.expect_err("no answer");
+        assert!(matches!(error, MessageError::HandlerFailed(_)), "{error:?}");
+        assert_eq!(first.send("hi").await.expect("an answer").body, b"hi");
+        handler.abort();
+        let error = hanging.await.expect_err("no answer");
+        assert!(matches!(error, MessageError::HandlerFailed(_)), "{error:?}");
+        let error = second.send("hi").await.expect_err("no handler");
+        assert!(matches!(error, MessageError::NoHandler(_)), "{error:?}");
+    });
+}
+
+#[test]
+fn async_and_blocking_handlers_replace_each_other() {
+    let agent = builder("first").start().expect("it starts");
+    let ask = || agent.send("").to("first").wait().expect("an answer").body;
+    let serve = || {
+        let future = agent.on_broadcast_async(|_| async { Ok(b"async".into()) });
+        thread::spawn(|| block_on(future))
+    };
+    let replaced = serve();
+    assert_eq!(ask(), b"async");
+    agent.on_broadcast(|_| Ok(b"blocking".into()));
+    replaced.join().expect("it ends");
+    assert_eq!(ask(), b"blocking");
+    let last = serve();
+    assert_eq!(ask(), b"async");
+    agent.leave().wait().expect("it leaves");
+    last.join().expect("it ends with the agent");
+}
+
+#[test]
+fn async_job_is_dropped_when_its_lease_ends() {
+    let directory = Directory::new();
+    let first = founder("first", &directory).lease(LEASE).start().expect("it starts");
+    let (report, reports) = mpsc::channel();
+    let job = first.while_leader_async(move |lease| {
+        // Only the future of the run has this sender.
+        let (alive, run) = mpsc::channel::<()>();
+        report.send((lease, run)).expect("it is read");
+        async move {
+            let _alive = alive;
+            std::future::pending().await
+        }
+    });
+    let job = thread::spawn(|| block_on(job));
+    let (lease, run) = reports.recv_timeout(LONG).expect("the job runs");
+    // The leadership goes to a node that may vote, because this one no longer wants to.
+    let second = builder("second").join([address(&first, "first")]).eligible_after(Duration::ZERO);
+    let _second = second.state_dir(directory.path("second")).start().expect("it starts");
+    first.set_tag("voter", "never").expect("a tag");
+    assert_eq!(run.recv_timeout(LONG), Err(mpsc::RecvTimeoutError::Disconnected));
+    assert!(!lease.is_valid());
+    job.join().expect("no panic").expect_err("this node can never lead again");
+}

@@ -21,7 +21,8 @@ use std::{env, fs, process};
 
 use midge::State;
 use midge_agent::{
-    Agent, Builder, Event, LockError, MemberAnswer, MessageError, StartError, TagError, Unanswered,
+    Agent, Builder, Event, LockError, MemberAnswer, MessageError, OwnerError, StartError, TagError,
+    Unanswered,
 };
 
 /// Longer than any step takes on a busy machine.
@@ -260,6 +261,37 @@ fn handlers_answer_messages() {
 }
 
 #[test]
+fn program_chooses_receivers_and_finds_owners() {
+    let directory = Directory::new();
+    let (first, second) = pair(&directory);
+    for agent in [&first, &second] {
+        agent.on_broadcast(|message| Ok(message.body.clone()));
+    }
+    assert_eq!(first.send("hi").to("second").wait().expect("an answer").name, "second");
+    let error = first.send("hi").to("third").wait();
+    assert_eq!(error, Err(MessageError::NoMember("to 'third': there is no such member".into())));
+    let hi = first.broadcast("hi");
+    let to = hi.clone().to(address(&first, "second"));
+    for request in [to, hi.clone().skip_self(), hi.tag("role", "db").tag("role", "web")] {
+        let names: Vec<_> = request.wait().expect("a receiver").map(|it| it.name).collect();
+        assert_eq!(names, ["second"]);
+    }
+
+    let owners = |agent: &Agent, tags| {
+        let owner = |key: u8| agent.owner(&key.to_string(), tags).expect("an owner").name;
+        (0..64).map(owner).collect::<Vec<_>>()
+    };
+    assert_eq!(owners(&first, &[]), owners(&second, &[]));
+    assert!(owners(&first, &[]).contains(&"first".into()));
+    assert_eq!(owners(&first, &[("role", "db"), ("role", "web")]), ["second"; 64]);
+    assert_eq!(first.owner("a", &[("role", "db")]), Err(OwnerError::NoMember));
+    assert!(matches!(first.owner("", &[]), Err(OwnerError::Invalid(_))));
+    assert!(matches!(first.owner("a", &[("a", "1,b=2")]), Err(OwnerError::Invalid(_))));
+    second.leave().wait().expect("it leaves");
+    assert_eq!(second.owner("a", &[]), Err(OwnerError::Ended));
+}
+
+#[test]
 fn answers_are_not_complete_if_the_agent_ends_before_they_come() {
     let agent = builder("first").start().expect("it starts");
     agent.on_broadcast(|_| {
@@ -293,7 +325,8 @@ fn agent_goes_on_while_handlers_hang_panic_or_fail() {
         _ => Ok(message.body.clone()),
     });
     let failed = "the leader has not answered: its program has failed";
-    for message in ["panic", "fail", "flood"] {
+    let flood = format!("{failed}: too much output; an answer has at most 16384 bytes");
+    for (message, failed) in [("panic", failed), ("fail", failed), ("flood", &flood)] {
         let error = second.send(message).wait().expect_err("no answer");
         assert_eq!(error, MessageError::HandlerFailed(failed.into()), "{message}");
     }

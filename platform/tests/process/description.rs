@@ -317,6 +317,7 @@ fn answers_are_as_described() {
     });
     for request in [
         "GET /v1/members",
+        "GET /v1/owner?key=a",
         "GET /v1/status",
         "GET /v1/leader?for=1",
         "GET /v1/voters",

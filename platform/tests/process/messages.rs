@@ -26,6 +26,8 @@ read -r word
 case $word in
 hang) sleep 60 & echo $! > \"$0.pid\"; wait ;;
 fail) exit 3 ;;
+die) kill -9 $$ ;;
+time) echo $MIDGE_MESSAGE_LEFT_MS ;;
 flood) exec cat /dev/zero ;;
 who) echo \"$MIDGE_MESSAGE_KIND from $MIDGE_MESSAGE_FROM $MIDGE_TOKEN\" ;;
 *) echo \"got $word\" ;;
@@ -80,6 +82,19 @@ impl Cluster {
     fn start_inboxes(&mut self) {
         let script = self.script();
         (0..self.council.agents.len()).for_each(|agent| self.start_inbox(agent, &script, &[]));
+    }
+
+    /// Sends a message to an agent, and returns the sender when the script hangs there.
+    fn hang(&self, agent: usize) -> thread::JoinHandle<String> {
+        let api = self.council.agents[agent].api().to_path_buf();
+        let node = format!("n{agent}");
+        let sender = thread::spawn(move || {
+            let api = api.to_str().expect("UTF-8");
+            let arguments = ["send", "hang", "--to", &node, "--timeout", "1m", "--api", api];
+            stderr(&command_with_default_signals(&arguments).output().expect("it runs"))
+        });
+        pids(&self.directory.path("answer.pid"), 1);
+        sender
     }
 
     fn script(&self) -> String {
@@ -142,20 +157,17 @@ fn longest_messages_pass_unchanged_both_ways() {
 fn programs_that_hang_flood_or_fail_disturb_nobody() {
     let mut cluster = Cluster::start(3);
     cluster.start_inboxes();
-    let script = cluster.script();
     let leader = cluster.council.leader_after(0).agent;
     let agents = &cluster.council.agents;
     let sender = &agents[(leader + 1) % 3];
     assert_eq!(output_of(sender, &["send", "hi"]), "got hi\n");
-    fails(sender, &["send", "fail"], "its program has failed");
-    fails(sender, &["send", "flood"], "its program has failed");
+    fails(sender, &["send", "fail"], "its program has failed: exit status 3");
+    fails(sender, &["send", "die"], "its program has failed: killed by signal 9");
+    fails(sender, &["send", "flood"], "its program has failed: too much output");
     let from = format!("send from {} ", sender.addr());
     assert!(output_of(sender, &["send", "who"]).starts_with(&from));
-    fails(sender, &["send", "hang", "--timeout", "500ms"], "it may have handled the message");
-    // The leader's inbox still waits for the program that hangs. Another inbox takes the next messages.
-    cluster.start_inbox(leader, &script, &["--kind", "send"]);
-    let agents = &cluster.council.agents;
-    let sender = &agents[(leader + 1) % 3];
+    fails(sender, &["send", "hang", "--timeout", "2"], "time limit is over");
+    // The inbox takes the next message only when it has ended the program that hangs.
     for _ in 0..20 {
         assert_eq!(output_of(sender, &["send", "hi"]), "got hi\n");
     }
@@ -169,6 +181,53 @@ fn programs_that_hang_flood_or_fail_disturb_nobody() {
 }
 
 #[test]
+fn command_has_the_time_that_its_sender_allows() {
+    let mut cluster = Cluster::start(1);
+    cluster.start_inboxes();
+    let left = output_of(&cluster.council.agents[0], &["send", "time", "--timeout", "1h"]);
+    let left_ms: u64 = left.trim().parse().expect("a number");
+    assert!((3_500_000..=3_600_000).contains(&left_ms), "{left_ms}");
+}
+
+#[test]
+fn options_choose_receivers_and_all_nodes_name_the_same_owners() {
+    let mut cluster = Cluster::start(3);
+    cluster.start_inboxes();
+    let agents = &cluster.council.agents;
+    for (at, agent) in agents.iter().enumerate() {
+        output_of(agent, &["tag", "set", &format!("zone={at}")]);
+    }
+    for agent in agents {
+        eventually("the tags are known", || {
+            let found =
+                output_of(agent, &["members", "-q", "--tag", "zone=0,zone=1", "--tag", "zone=2"]);
+            if found.lines().count() == 3 { Ok(()) } else { Err(found) }
+        });
+    }
+    let answer = output_of(&agents[0], &["send", "who", "--to", "n2"]);
+    assert_eq!(answer, format!("broadcast from {} \n", agents[0].addr()));
+    fails(&agents[0], &["send", "hi", "--to", "n9"], "'n9': there is no such member");
+    let answer =
+        output_of(&agents[0], &["broadcast", "hi", "--to", "n0", "--to", "n1", "--skip-self"]);
+    assert_eq!(answer, format!("{} n1: got hi\n", agents[1].addr()));
+    for empty in [["send", "--to", ""], ["broadcast", "--to", ""], ["owner", "--", ""]] {
+        let api = agents[0].api().to_str().expect("UTF-8");
+        let arguments = [empty[0], "--api", api, empty[1], empty[2]];
+        let output = command_with_default_signals(&arguments).output().expect("it runs");
+        assert_eq!(output.status.code(), Some(2), "{empty:?}: {}", stderr(&output));
+    }
+
+    let keys: Vec<_> = (0..640).map(|at| format!("ü & {at}")).collect();
+    let mut arguments = vec!["owner", "--tag", "zone=1,zone=2"];
+    arguments.extend(keys.iter().map(String::as_str));
+    let owners = output_of(&agents[0], &arguments);
+    let count = |name| owners.lines().filter(|it| *it == name).count();
+    assert!(count("n1") > 250 && count("n2") > 250 && count("n1") + count("n2") == 640);
+    assert!(agents[1..].iter().all(|agent| output_of(agent, &arguments) == owners));
+    fails(&agents[0], &["owner", "a", "--tag", "zone=3"], "no live member has these tags");
+}
+
+#[test]
 fn broadcast_reports_the_member_that_is_silent() {
     let mut cluster = Cluster::start(3);
     cluster.start_inboxes();
@@ -176,14 +235,8 @@ fn broadcast_reports_the_member_that_is_silent() {
     // No member has this tag.
     let path = "broadcast?timeout=0.5&tag=none=x";
     assert_eq!(request(agents[0].api(), "POST", &format!("/v1/{path}")).unwrap().0, 404);
-    output_of(&agents[2], &["tag", "set", "slow=1"]);
-    eventually("the tag is known", || {
-        let members = agents[0].get("/v1/members?tag=slow=1")?;
-        let count = members["members"].as_array().map_or(0, Vec::len);
-        if count == 1 { Ok(()) } else { Err(members.to_string()) }
-    });
-    // This message makes the program of `n2` hang, so only `n0` and `n1` answer the next message.
-    fails(&agents[0], &["broadcast", "hang", "--tag", "slow=1", "--timeout", "200ms"], "n2: ");
+    // The inbox of `n2` works on another message, so only `n0` and `n1` answer.
+    let _busy = cluster.hang(2);
     let output = run(&agents[0], &["broadcast", "hi", "--timeout", "2"], b"");
     let mut lines: Vec<_> = stdout(&output).lines().map(String::from).collect();
     lines.sort_by_key(|line| line.split(' ').nth(1).map(String::from));
@@ -235,17 +288,14 @@ fn inbox_ends_at_a_signal_even_while_its_program_runs() {
     let script = cluster.script();
     let pid_file = cluster.directory.path("answer.pid");
     cluster.start_inbox(0, &script, &[]);
-    for message in ["hi", "hang"] {
-        let agent = &cluster.council.agents[0];
-        eventually("the program has got the message", || {
-            // On a busy machine, the 200 ms may be over before the program starts. Then the message is sent again.
-            let _ = run(agent, &["send", message, "--timeout", "200ms"], b"");
-            if message == "hi" || pid_file.exists() { Ok(()) } else { Err("it has not run".into()) }
-        });
+    for hangs in [false, true] {
+        let sender = hangs.then(|| cluster.hang(0));
         let mut inbox = cluster.inboxes.pop().expect("an inbox");
         kill(Pid::from_raw(inbox.id() as i32), Signal::SIGTERM).expect("it runs");
         assert_eq!(inbox.wait().expect("it ends").signal(), Some(Signal::SIGTERM as i32));
-        if message == "hang" {
+        if let Some(sender) = sender {
+            let error = sender.join().expect("no panic");
+            assert!(error.contains("killed by signal 15"), "{error}");
             let pid = pids(&pid_file, 1)[0];
             eventually("the child of the program has ended", || {
                 if runs(pid) { Err("it still runs".into()) } else { Ok(()) }

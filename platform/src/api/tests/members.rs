@@ -100,3 +100,34 @@ fn quiet_list_has_addresses_of_live_members_or_of_members_in_the_given_state() {
     let none = json(&world.ask(&get("/v1/members?state=failed")).take_only_answer());
     assert_eq!(none["members"], Value::Array(Vec::new()));
 }
+
+#[test]
+fn owner_is_a_live_member_with_the_tags() {
+    let mut world = Cluster::world(3);
+    let owners = |world: &mut World<Cluster>| {
+        let path = |key| format!("/v1/owner?key=%C3%BC%0A{key}&tag=zone=b,zone=a");
+        (0..30).map(|key| world.text(&path(key))).collect::<Vec<_>>()
+    };
+    let before = owners(&mut world);
+    assert!(before.contains(&"node-2\n".into()), "{before:?}");
+    let now = world.now;
+    world.app.nodes[2].leave(now);
+    world.run_ms(3_000);
+    for (before, after) in before.iter().zip(owners(&mut world)) {
+        assert_eq!(*before == after, before != "node-2\n");
+    }
+    let (_, owner) = world.request_json(&format!("GET /v1/owner?key={}", "%20".repeat(512)));
+    let (_, members) = world.request_json("GET /v1/members");
+    assert!(members["members"].as_array().unwrap().contains(&owner), "{owner}");
+    let long = format!("key={}", "k".repeat(513));
+    for (query, status) in [
+        ("key=a&tag=zone=b", 404),
+        ("key=a&tag=zone", 400),
+        ("key=", 400),
+        ("", 400),
+        ("key=%ff", 400),
+        (&long, 400),
+    ] {
+        assert_eq!(world.request_json(&format!("GET /v1/owner?{query}")).0, status, "{query}");
+    }
+}

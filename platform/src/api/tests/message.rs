@@ -2,7 +2,7 @@
 
 use midge::council::Now;
 use midge::limits::MESSAGE_BYTES;
-use midge::message::{Failure, Kind};
+use midge::message::{Failure, Fault, Kind};
 
 use super::cluster::founded;
 use super::*;
@@ -97,7 +97,7 @@ fn sender_hears_why_there_is_no_answer() {
     world.listen(1);
     let mut client = world.put_message("POST /v1/send", b"hi");
     world.run_ms(200);
-    assert!(world.react(1, Reaction::Failed, b""));
+    assert!(world.react(1, Reaction::Failed(Fault::Unknown), b""));
     let answer = world.answer_within(&mut client, 1_000).unwrap();
     assert_eq!(code(&answer), (502, "program_failed".into()));
     let answer = world.message("POST /v1/send?timeout=0.5", b"hi");
@@ -122,7 +122,7 @@ fn broadcast_returns_a_line_of_json_for_each_member() {
     world.run_ms(1_000);
     assert!(world.react(0, Reaction::Answered, b""));
     assert!(world.react(2, Reaction::Answered, b"\xff"));
-    assert!(world.react(3, Reaction::Failed, b""));
+    assert!(world.react(3, Reaction::Failed(Fault::Unknown), b""));
     let answer = world.answer_within(&mut client, 5_000).unwrap();
     assert_eq!(answer.header("Content-Type"), Some("application/x-ndjson"));
     let mut lines: Vec<Value> =
@@ -296,21 +296,107 @@ fn message_that_a_program_did_not_get_goes_to_the_next_one() {
 }
 
 #[test]
-fn program_that_does_not_answer_for_40_s_has_failed() {
+fn program_has_the_time_that_the_sender_allows() {
+    let mut world = founded(1, 0);
+    let mut program = world.send_request("GET /v1/inbox");
+    let mut sender = world.put_message("POST /v1/send?timeout=120", b"deploy");
+    let message = world.answer_within(&mut program, 1_000).expect("the message");
+    let left_ms: u64 = message.header("Midge-Left-Ms").unwrap().parse().unwrap();
+    assert!((119_000..=120_000).contains(&left_ms), "{left_ms}");
+    world.run_ms(118_000);
+    let path = format!("POST /v1/inbox/{}", message.header("Midge-Id").unwrap());
+    assert_eq!(world.message(&path, b"done").status, 200);
+    assert_eq!(world.answer_within(&mut sender, 1_000).expect("an answer").text(), "done");
+}
+
+#[test]
+fn message_without_an_answer_is_forgotten_30_s_after_its_sender_has_given_up() {
     let mut world = founded(2, 0);
     let mut program = world.send_request("GET /v1/inbox");
     // The node has no room for so many requests, and refuses some of them. The sender repeats these requests.
     world.call(1, 0, ROOM + 5, b"hi");
     let first = world.answer_within(&mut program, 1_000).expect("the message");
     let id = first.header("Midge-Id").unwrap();
-    world.run_ms(39_000);
+    world.run_ms(89_000);
     assert_eq!(world.app.messages[0].stats.program_failures, 0);
     world.run_ms(4_000);
     assert_eq!(world.app.messages[0].stats.program_failures, 1);
     let (status, _) = code(&world.message(&format!("POST /v1/inbox/{id}"), b"late"));
     assert_eq!(status, 404);
-    world.run_ms(10_000);
     assert_eq!(world.app.messages[1].stats.failures as usize, ROOM + 5, "each request has failed");
+}
+
+#[test]
+fn sender_hears_how_the_program_has_failed() {
+    let mut world = founded(1, 0);
+    for (how, text) in [
+        ("status=3", "exit status 3"),
+        ("signal=9", "signal 9"),
+        ("exceeded=time", "time limit"),
+        ("exceeded=output", "too much output"),
+    ] {
+        let mut program = world.send_request("GET /v1/inbox");
+        let mut sender = world.put_message("POST /v1/broadcast", b"hi");
+        let message = world.answer_within(&mut program, 1_000).expect("the message");
+        let path = format!("POST /v1/inbox/{}", message.header("Midge-Id").unwrap());
+        for wrong in [how, "failed=1&status=256", "failed=1&status=1&signal=1"] {
+            assert_eq!(world.message(&format!("{path}?{wrong}"), b"").status, 400, "{wrong}");
+        }
+        assert_eq!(world.message(&format!("{path}?failed=1&{how}"), b"").status, 200);
+        let answer = world.answer_within(&mut sender, 1_000).expect("an answer");
+        let line: Value = serde_json::from_str(answer.text()).expect("a single line");
+        assert_eq!(line["code"], "program_failed");
+        assert!(line["error"].as_str().unwrap().contains(text), "{line}");
+    }
+}
+
+#[test]
+fn arguments_choose_the_receivers() {
+    let mut world = founded(4, 0);
+    for (query, expected) in [
+        ("skip_self=1", "123"),
+        ("to=node-2", "2"),
+        ("to=node-0,10.0.0.4,node-0", "03"),
+        ("to=node-0,node-1&skip_self=1", "1"),
+        ("tag=port=1,port=5432", "0"),
+    ] {
+        let answer = world.message(&format!("POST /v1/broadcast?{query}"), b"hi");
+        let name = |line| {
+            serde_json::from_str::<Value>(line).unwrap()["name"]
+                .as_str()
+                .unwrap()
+                .replace("node-", "")
+        };
+        let mut names: Vec<_> = answer.text().lines().map(name).collect();
+        names.sort();
+        assert_eq!(names.concat(), expected, "{query}");
+    }
+    for (request, status, part) in [
+        ("send?to=nobody", 404, "'nobody': there is no such member"),
+        ("send?to=10.9.9.9", 404, "no such member"),
+        ("broadcast?to=node-1,nobody", 404, "'nobody'"),
+        ("broadcast?to=node-1,", 404, "no such member"),
+        ("broadcast?to=node-0&skip_self=1", 404, "no member is left"),
+        (&format!("broadcast?to={}", ["node-1"; 33].join(",")), 400, "32 members"),
+    ] {
+        let answer = world.message(&format!("POST /v1/{request}"), b"hi");
+        assert!(answer.status == status && answer.text().contains(part), "{}", answer.text());
+    }
+}
+
+#[test]
+fn message_to_a_member_needs_no_leader_and_fails_when_the_member_has_gone() {
+    let mut world = Cluster::world(3);
+    world.listen(2);
+    let mut client = world.put_message("POST /v1/send?to=node-2", b"hi");
+    world.run_ms(200);
+    assert!(world.react(2, Reaction::Answered, b"got "));
+    let answer = world.answer_within(&mut client, 1_000).expect("an answer");
+    assert_eq!((answer.text(), answer.header("Midge-Token")), ("got hi", None));
+    let now = world.now;
+    world.app.nodes[2].leave(now);
+    world.run_ms(3_000);
+    assert_eq!(code(&world.message("POST /v1/send?to=node-2", b"hi")).1, "unreachable");
 }
 
 /// The program needs 5 s for each message. Every 4 s, one of three nodes sends a message, and waits up to 10 s for the

@@ -5,6 +5,7 @@ use core::fmt;
 use std::ffi::CStr;
 use std::os::fd::{AsFd, OwnedFd};
 
+use midge::message::Fault;
 use midge::{Duration, Instant};
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, OFlag, fcntl};
@@ -21,6 +22,9 @@ const LAST_SIGNAL: i32 = 64;
 
 /// The time between SIGTERM and SIGKILL.
 const GRACE: Duration = Duration::from_secs(1);
+
+const TOO_SLOW: &str = "it took too long";
+const TOO_MUCH: &str = "it wrote too much";
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Program<'a> {
@@ -73,6 +77,19 @@ pub(crate) struct Outcome {
     pub(crate) number: i32,
     /// The length of the output in bytes.
     pub(crate) written: usize,
+}
+
+impl Outcome {
+    /// How the program has failed. `ended` is what [`Task::handle_end`] has got.
+    pub(crate) fn fault(&self, ended: Ended) -> Option<Fault> {
+        match self.what {
+            "" => None,
+            TOO_SLOW => Some(Fault::Time),
+            TOO_MUCH => Some(Fault::Output),
+            _ if ended.by_signal => Some(Fault::Signal(ended.number as u8)),
+            _ => Some(Fault::Status(ended.number as u8)),
+        }
+    }
 }
 
 impl fmt::Display for Outcome {
@@ -153,7 +170,7 @@ impl Task {
                 Ok(n) => running.written += n,
             }
         }
-        self.end(now, "it wrote too much");
+        self.end(now, TOO_MUCH);
     }
 
     /// When [`handle_timeout`](Self::handle_timeout) is due.
@@ -171,7 +188,7 @@ impl Task {
             running.due = Instant::FAR_FUTURE;
             signal(running.pid, Signal::SIGKILL);
         } else {
-            self.end(now, "it took too long");
+            self.end(now, TOO_SLOW);
         }
     }
 

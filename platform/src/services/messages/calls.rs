@@ -2,8 +2,9 @@
 //! keys, it is a client, too.
 
 use heapless::Vec;
+use midge::council::Now;
 use midge::message::{CallId, Failure, Kind};
-use midge::{Address, Duration, Instant};
+use midge::{Address, Duration, Instant, Node};
 
 use super::bodies::Bodies;
 use super::{CALLS, Core, Stats};
@@ -35,6 +36,25 @@ pub(crate) struct Outcome<'a> {
     pub(crate) from: Address,
     /// The answer, and the fencing token of the leadership that took the request; 0 for a request to members.
     pub(crate) result: Result<(&'a [u8], u64), Failure>,
+    is_overdue: bool,
+    is_from_leader: bool,
+}
+
+impl<'a> Outcome<'a> {
+    /// The result, with the failure in words.
+    pub(crate) fn explained<const N: usize>(
+        &self,
+        node: &Node<N>,
+        now: &Now,
+    ) -> Result<(&'a [u8], u64), Refusal> {
+        self.result.map_err(|failure| {
+            if self.is_from_leader {
+                Refusal::of_leader(node, now, failure, self.is_overdue)
+            } else {
+                Refusal::of_member(failure, self.is_overdue)
+            }
+        })
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -54,6 +74,7 @@ struct Call {
     /// Identifies the request outside the core.
     number: u32,
     kind: Kind,
+    deadline: Instant,
     /// What the client gets after its unread outcomes. While this is [`Progress::Waits`], the core may have more of
     /// them.
     then: Progress<'static>,
@@ -72,6 +93,9 @@ struct Unread {
     from: Address,
     /// The place of the answer in [`Calls::answers`], and the fencing token.
     result: Result<(u8, u64), Failure>,
+    /// The time of the request was over when the outcome came.
+    is_overdue: bool,
+    is_from_leader: bool,
 }
 
 #[derive(Debug)]
@@ -95,10 +119,10 @@ impl Calls {
     };
 
     /// Returns the number of the request.
-    pub(super) fn add(&mut self, id: CallId, kind: Kind) -> u32 {
+    pub(super) fn add(&mut self, id: CallId, kind: Kind, deadline: Instant) -> u32 {
         self.last_number = self.last_number.wrapping_add(1);
         let number = self.last_number;
-        let call = Call { id, number, kind, then: Progress::Waits };
+        let call = Call { id, number, kind, deadline, then: Progress::Waits };
         // The caller has checked that there is room.
         let _ = self.calls.push(call);
         number
@@ -111,7 +135,8 @@ impl Calls {
     pub(super) fn progress(&self, number: u32) -> Progress<'_> {
         if let Some(unread) = self.unread.iter().find(|unread| unread.number == number) {
             let result = unread.result.map(|(place, token)| (self.answers.get(place), token));
-            return Progress::Next(Outcome { from: unread.from, result });
+            let Unread { from, is_overdue, is_from_leader, .. } = *unread;
+            return Progress::Next(Outcome { from, result, is_overdue, is_from_leader });
         }
         let call = self.calls.iter().find(|call| call.number == number);
         call.map_or(Progress::Over, |call| call.then)
@@ -205,7 +230,13 @@ impl Calls {
                 *(if result.is_ok() { &mut stats.answers } else { &mut stats.failures }) += 1;
             }
             // There is room: the beginning of the loop has made sure of it.
-            let _ = self.unread.push(Unread { number: call.number, from: outcome.from, result });
+            let _ = self.unread.push(Unread {
+                number: call.number,
+                from: outcome.from,
+                result,
+                is_overdue: call.deadline <= now,
+                is_from_leader: call.kind == Kind::Send,
+            });
             has_changed = true;
         }
     }

@@ -7,7 +7,7 @@
 //! The section "Limits" of `docs/messages.md` says which request a program gets first.
 
 use heapless::Vec;
-use midge::message::{AnswerError as CoreError, Kind, RequestId};
+use midge::message::{AnswerError as CoreError, Fault, Kind, RequestId};
 use midge::{Address, Duration, Instant};
 
 use super::bodies::Bodies;
@@ -17,8 +17,9 @@ use crate::sys::os;
 /// For how long a program still counts as present after it has answered or stopped waiting.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a program may take to answer a request.
-pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(40);
+/// For how long after the sender has given up a program still counts as working on the request. It is probably slow,
+/// not gone, so other requests wait for it.
+pub(crate) const LATE_ANSWER: Duration = Duration::from_secs(30);
 
 /// The pause before the next attempt to send a [`Reaction`], if the core is busy with other answers.
 const RETRY: Duration = Duration::from_millis(10);
@@ -33,7 +34,7 @@ pub(crate) enum Reaction {
     Answered,
     /// The program has done nothing, so another node may get the request.
     Declined,
-    Failed,
+    Failed(Fault),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +53,8 @@ pub(crate) struct Received<'a> {
     pub(crate) from: Address,
     /// The fencing token with which this node led when it took the request; 0 for a broadcast.
     pub(crate) token: u64,
+    /// When the sender stops waiting.
+    pub(crate) deadline: Instant,
     pub(crate) body: &'a [u8],
 }
 
@@ -167,7 +170,7 @@ impl Inbox {
         let in_time = self.entries.iter().position(is_in_time);
         let next = in_time.or_else(|| self.entries.iter().rposition(fits))?;
         let entry = &mut self.entries[next];
-        (entry.state, entry.until) = (State::Given, now + ANSWER_TIMEOUT);
+        (entry.state, entry.until) = (State::Given, entry.deadline + LATE_ANSWER);
         stats.received += u64::from(!entry.was_given);
         entry.was_given = true;
         entry.next_kinds = if comes_back { kinds } else { Kinds::NONE };
@@ -201,8 +204,8 @@ impl Inbox {
 
     pub(super) fn received(&self, number: u64) -> Option<Received<'_>> {
         let entry = &self.entries[self.given(number)?];
-        let Entry { from, token, body, .. } = *entry;
-        Some(Received { kind: entry.kind(), from, token, body: self.bodies.get(body) })
+        let Entry { from, token, deadline, body, .. } = *entry;
+        Some(Received { kind: entry.kind(), from, token, deadline, body: self.bodies.get(body) })
     }
 
     pub(super) fn put_back(&mut self, number: u64) {
@@ -279,7 +282,7 @@ impl Inbox {
         }
         for entry in &mut self.entries {
             if entry.state == State::Given && entry.until <= now {
-                entry.state = State::Ending(Reaction::Failed);
+                entry.state = State::Ending(Reaction::Failed(Fault::Time));
                 stats.program_failures += 1;
             }
         }
@@ -336,7 +339,7 @@ fn send(
     let sent = match reaction {
         Reaction::Answered => core.answer(now, id, body),
         Reaction::Declined => core.decline(now, id),
-        Reaction::Failed => core.fail(now, id),
+        Reaction::Failed(fault) => core.fail(now, id, fault),
     };
     sent.map_err(|error| match error {
         CoreError::TooLong => AnswerError::TooLong,

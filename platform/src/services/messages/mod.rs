@@ -9,7 +9,6 @@ mod bodies;
 mod calls;
 mod inbox;
 
-use midge::config::are_tags;
 use midge::council::Now;
 use midge::limits::TRANSFERS;
 use midge::message::{self, CallError, Kind};
@@ -18,8 +17,9 @@ use midge::{Address, Duration, Instant, Member, Node};
 use calls::Calls;
 pub(crate) use calls::{Outcome, Progress};
 use inbox::Inbox;
-pub(crate) use inbox::{ANSWER_TIMEOUT, AnswerError, Reaction, Received};
+pub(crate) use inbox::{AnswerError, LATE_ANSWER, Reaction, Received};
 
+use super::members::{self, NONE_WITH_TAGS, TagFilter};
 use super::refusal::{Cause, Refusal, check_running};
 use crate::sys::os;
 
@@ -44,11 +44,14 @@ const RECEIVED: usize = 2 * (ROOM + TRANSFERS);
 /// A node learns within this time after its start whether other nodes have a council.
 const TIME_TO_LEARN: Duration = Duration::from_secs(10);
 
-pub(crate) const WRONG_TAGS: &str = "tag is one or more of KEY=VALUE, separated by commas";
-
 pub(crate) const TOO_MANY_CALLS: Refusal = Refusal::new(
     Cause::Busy,
     "this agent is at its limit of 32 messages that wait for answers, or of 8224 receivers of them; try again",
+);
+
+pub(crate) const ANSWER_LOST: Refusal = Refusal::new(
+    Cause::NoAnswer,
+    "this agent has ended, or has dropped the answer; the receiver may have handled the message or not",
 );
 
 pub(crate) type Core = message::Messages<SENDERS, RECEIVERS, CALLS>;
@@ -63,6 +66,41 @@ pub(crate) struct Stats {
     pub(crate) received: u64,
     /// Requests that a program of this node could not answer, or not in time.
     pub(crate) program_failures: u64,
+}
+
+/// The members that a message is for.
+#[derive(Debug, Default)]
+pub(crate) struct Receivers<'a> {
+    tags: TagFilter<'a>,
+    skips_self: bool,
+    /// Empty: all live members.
+    named: heapless::Vec<Address, 32>,
+}
+
+impl<'a> Receivers<'a> {
+    pub(crate) fn new(tags: TagFilter<'a>, skips_self: bool) -> Self {
+        Self { tags, skips_self, ..Self::default() }
+    }
+
+    /// Adds the member with this name, address or id to those that the message is limited to.
+    pub(crate) fn name<const N: usize>(
+        &mut self,
+        node: &Node<N>,
+        text: &str,
+    ) -> Result<(), Refusal> {
+        let address = members::find(node, text, &|member| member.is_live())?;
+        node.member(address).ok_or(members::UNKNOWN)?;
+        self.named
+            .push(address)
+            .map_err(|_| Refusal::new(Cause::Invalid, "name 32 members at most"))
+    }
+
+    /// A named member counts even if it is not live, so that the sender hears about it.
+    fn contains(&self, member: &Member<'_>) -> bool {
+        (self.named.is_empty() && member.is_live() || self.named.contains(&member.address))
+            && !(self.skips_self && member.own)
+            && self.tags.passes(member.tags)
+    }
 }
 
 /// All messages of this agent's clients.
@@ -114,22 +152,24 @@ impl Messages {
         self.call(node, now, Kind::Send, &|_| true, body, timeout)
     }
 
-    /// Sends a request to the live members that have all these tags, and returns its number.
+    /// Sends a request to members, and returns its number.
     pub(crate) fn broadcast<const N: usize>(
         &mut self,
         node: &mut Node<N>,
         now: Instant,
-        tags: &str,
+        receivers: &Receivers<'_>,
         body: &[u8],
         timeout: Duration,
     ) -> Result<u32, Refusal> {
-        if !are_tags(tags) {
-            return Err(Refusal::new(Cause::Invalid, WRONG_TAGS));
+        match self.call(node, now, Kind::Broadcast, &|it| receivers.contains(it), body, timeout) {
+            Err(NONE_WITH_TAGS) if receivers.skips_self || !receivers.named.is_empty() => {
+                Err(Refusal::new(Cause::NotFound, "no member is left that could get the message"))
+            }
+            result => result,
         }
-        self.call(node, now, Kind::Broadcast, &|member| has_tags(member, tags), body, timeout)
     }
 
-    /// A request that is not for the leader goes to each live member that `is_meant`.
+    /// A request that is not for the leader goes to each member that `is_meant`.
     pub(super) fn call<const N: usize>(
         &mut self,
         node: &mut Node<N>,
@@ -141,7 +181,7 @@ impl Messages {
     ) -> Result<u32, Refusal> {
         check_running(node)?;
         node.start_messages(&mut self.core);
-        let members = node.members(0).filter(|(_, member)| member.is_live() && is_meant(member));
+        let members = node.members(0).filter(|(_, member)| is_meant(member));
         self.call_each(now, kind, &mut members.map(|(_, member)| member.address), body, timeout)
     }
 
@@ -157,14 +197,12 @@ impl Messages {
             return Err(TOO_MANY_CALLS);
         }
         match self.core.call(now, kind, members, body, timeout) {
-            Ok(id) => Ok(self.calls.add(id, kind)),
+            Ok(id) => Ok(self.calls.add(id, kind, now + timeout)),
             Err(CallError::Busy) => Err(TOO_MANY_CALLS),
             Err(CallError::TooLong) => {
                 Err(Refusal::new(Cause::TooLong, "a message has at most 16384 bytes"))
             }
-            Err(CallError::NoReceiver) => {
-                Err(Refusal::new(Cause::NotFound, "no live member has these tags"))
-            }
+            Err(CallError::NoReceiver) => Err(NONE_WITH_TAGS),
         }
     }
 
@@ -237,7 +275,8 @@ impl Messages {
         body: &[u8],
     ) -> Result<(), AnswerError> {
         let result = self.inbox.answer(now, &mut self.core, number, reaction, body);
-        self.stats.program_failures += u64::from(result.is_ok() && reaction == Reaction::Failed);
+        self.stats.program_failures +=
+            u64::from(result.is_ok() && matches!(reaction, Reaction::Failed(_)));
         result
     }
 
@@ -257,11 +296,6 @@ impl Messages {
 /// The fencing token of this node, if it leads.
 fn leadership<const N: usize>(node: &Node<N>, now: &Now) -> Option<u64> {
     node.leader(now.mono, now.window).own_token()
-}
-
-/// Whether the member has all of these tags, which commas separate.
-pub(crate) fn has_tags(member: &Member<'_>, tags: &str) -> bool {
-    tags.split(',').all(|tag| tag.is_empty() || member.tags.split(',').any(|own| own == tag))
 }
 
 /// Kinds of requests, one bit each.

@@ -13,7 +13,7 @@ use std::os::fd::BorrowedFd;
 
 use heapless::Vec;
 use log::Level;
-use midge::message::{Failure, Kind, RequestId};
+use midge::message::{Failure, Fault, Kind, RequestId};
 use midge::seal::{Keyring, SESSION_BYTES};
 use midge::{Address, Duration, Instant, Member, Node};
 use nix::errno::Errno;
@@ -342,7 +342,7 @@ impl KeyOrders {
                 }
                 None => {
                     // If there is no room for this refusal, the sender waits until its timeout.
-                    let _ = messages.core.fail(now, &id);
+                    let _ = messages.core.fail(now, &id, Fault::Unknown);
                     continue;
                 }
             }
@@ -468,7 +468,8 @@ fn ask<const N: usize>(
     question: &Question,
     is_asked: &dyn Fn(&Member<'_>) -> bool,
 ) -> Result<u32, Refusal> {
-    messages.call(node, now, Kind::Driver, is_asked, &question.encode(), answer_timeout(node))
+    let is_meant = |member: &Member<'_>| member.is_live() && is_asked(member);
+    messages.call(node, now, Kind::Driver, &is_meant, &question.encode(), answer_timeout(node))
 }
 
 /// Passes each new answer or failure to `take`. Returns whether the request is over. If answers are lost, the last
@@ -482,7 +483,7 @@ fn read_answers<const N: usize>(
 ) -> bool {
     while let Progress::Next(outcome) = messages.progress(number) {
         // Another release may answer in a format that this one does not know.
-        let read = |(body, _)| Report::decode(body).ok_or(Failure::ProgramFailed);
+        let read = |(body, _)| Report::decode(body).ok_or(Failure::ProgramFailed(Fault::Unknown));
         take(outcome.from, outcome.result.and_then(read));
         messages.finish_outcome(number);
     }

@@ -48,7 +48,9 @@ fn messages_arrive_while_the_state_directory_hangs() {
     }
     let clocks = Now { mono: now, window: None };
     messages.start_waiting(&mut node, &clocks, Kinds::ALL);
-    messages.broadcast(&mut node, now, "", b"hi", Duration::from_secs(10)).unwrap();
+    messages
+        .broadcast(&mut node, now, &Default::default(), b"hi", Duration::from_secs(10))
+        .unwrap();
     run(now, &mut node, &mut messages);
     assert!(messages.next_request(&node, &clocks, Kinds::ALL, false).is_some());
 }
