@@ -76,7 +76,7 @@ impl Agent {
             live.map(|it| Candidate { address: it.address.into(), name: &it.name, tags: &it.tags });
         let owner =
             members::owner(key, TagFilter::new(&tags).map_err(error)?, live).map_err(error)?;
-        state.members.get(&owner.into()).cloned().ok_or(OwnerError::NoMember)
+        state.members.get(&owner).cloned().ok_or(OwnerError::NoMember)
     }
 
     /// The leader of the cluster, as far as this node knows. Another node may lead by now. To know for certain whether
