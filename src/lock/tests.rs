@@ -177,7 +177,7 @@ impl Cluster {
 }
 
 #[test]
-fn table_for_ten_thousand_locks_is_below_two_megabytes() {
-    let bytes = size_of::<Leader<10_000>>();
+fn table_for_ten_thousand_locks_without_notes_is_below_two_megabytes() {
+    let bytes = size_of::<Leader<10_000, 0>>();
     assert!(bytes < 2_000_000, "{bytes}");
 }

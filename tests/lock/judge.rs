@@ -19,6 +19,12 @@ pub(crate) struct Coverage {
     /// Leases that a new leader took over. It learned of them from the table of its predecessor, or from a renewal by
     /// the holder.
     pub(crate) kept: u64,
+    pub(crate) resumed: u64,
+    /// Leases that a program could not resume, because they were over, or another program had them.
+    pub(crate) not_resumed: u64,
+    pub(crate) revoked: u64,
+    /// Watchers that were told that a lock is free.
+    pub(crate) free: u64,
     pub(crate) restarts: u64,
     pub(crate) pauses: u64,
     pub(crate) leaders: u64,
@@ -27,9 +33,37 @@ pub(crate) struct Coverage {
 }
 
 impl Coverage {
-    fn counts(&mut self) -> [&mut u64; 9] {
-        let Self { tokens, granted, lost, refused, kept, restarts, pauses, leaders, healed } = self;
-        [tokens, granted, lost, refused, kept, restarts, pauses, leaders, healed]
+    fn counts(&mut self) -> [&mut u64; 13] {
+        let Self {
+            tokens,
+            granted,
+            lost,
+            refused,
+            kept,
+            resumed,
+            not_resumed,
+            revoked,
+            free,
+            restarts,
+            pauses,
+            leaders,
+            healed,
+        } = self;
+        [
+            tokens,
+            granted,
+            lost,
+            refused,
+            kept,
+            resumed,
+            not_resumed,
+            revoked,
+            free,
+            restarts,
+            pauses,
+            leaders,
+            healed,
+        ]
     }
 
     /// Adds the counts of another walk.
@@ -61,8 +95,8 @@ impl Judge {
         for node in nodes.iter_mut().filter(|node| node.paused_at.is_none()) {
             let now = node.clocks.most_permissive(now_ns);
             for wanted in &node.wanted {
-                if let Some(lease) = node.holder.held(&now, wanted.id) {
-                    held.push((wanted.name, wanted.slots, node.address, lease.token));
+                if let Some(token) = wanted.token(&mut node.holder, &now) {
+                    held.push((wanted.name, wanted.slots, node.address, token));
                 }
             }
         }
@@ -70,6 +104,28 @@ impl Judge {
             let holders: Vec<_> = held.iter().filter(|(other, ..)| other == name).collect();
             if holders.len() > usize::from(*slots) {
                 return Err(Violation(format!("{name} has too many holders: {holders:?}")));
+            }
+        }
+        Ok(())
+    }
+
+    /// A watcher has asked at `since_ns`, and was told that the lock is free. So nobody can have held it all the time.
+    pub(crate) fn check_free(
+        &mut self,
+        name: &str,
+        since_ns: i64,
+        now_ns: i64,
+        nodes: &mut [Node],
+    ) -> Verdict {
+        self.coverage.free += 1;
+        for node in nodes.iter_mut().filter(|node| node.paused_at.is_none()) {
+            let now = node.clocks.most_permissive(now_ns);
+            for wanted in node.wanted.iter().filter(|it| it.name == name) {
+                if wanted.granted_ns.is_some_and(|at| at < since_ns)
+                    && wanted.token(&mut node.holder, &now).is_some()
+                {
+                    return Err(Violation(format!("a watcher has missed {wanted:?}")));
+                }
             }
         }
         Ok(())
@@ -95,11 +151,9 @@ impl Judge {
     pub(crate) fn count_event(&mut self, event: LockEvent) {
         let coverage = &mut self.coverage;
         *match event {
-            LockEvent::Queued(_)
-            | LockEvent::Delayed
-            | LockEvent::Revoked
-            | LockEvent::Answered(_) => return,
+            LockEvent::Queued(_) | LockEvent::Delayed | LockEvent::Answered(_) => return,
             LockEvent::Granted(_) => &mut coverage.granted,
+            LockEvent::Revoked => &mut coverage.revoked,
             LockEvent::Lost => &mut coverage.lost,
             LockEvent::Refused(_) => &mut coverage.refused,
         } += 1;

@@ -45,7 +45,7 @@ fn random_walks_find_no_violation() {
 }
 
 /// The other rules concern clients and paused machines, which the walks do not judge. Unit tests break those.
-const RULES: [Rule; 15] = [
+const RULES: [Rule; 19] = [
     Rule::ClaimFirst,
     Rule::KeepWholeLease,
     Rule::CountFromSending,
@@ -61,6 +61,10 @@ const RULES: [Rule; 15] = [
     Rule::InheritAfterWait,
     Rule::ForgetAfterDisruption,
     Rule::CountInBlock,
+    Rule::ResumeInTime,
+    Rule::ResumeOnce,
+    Rule::ReportAfterWait,
+    Rule::KeepRevoked,
 ];
 
 #[test]

@@ -1,7 +1,7 @@
 //! A random walk: in each step, something random happens to a node, a clock, the leadership, or a section of a
 //! datagram.
 
-use midge::lock::{LockEvent, Rules};
+use midge::lock::{Ask, Interest, LockEvent, Mode, Rules};
 use midge::rng::Rng;
 
 use crate::judge::Judge;
@@ -31,6 +31,14 @@ enum Action {
     /// The leader commits another version.
     Version,
     Restart,
+    /// Only the agent restarts.
+    RestartAgent,
+    /// A program resumes its lease, in time or not. If it has done so already, a second one tries the same.
+    ResumeLease,
+    /// A program asks who holds a lock.
+    Watch,
+    /// A program takes a lock from the holders that it knows.
+    Revoke,
     /// A machine stands still for some time, and its monotonic clock as well.
     Pause,
     Resume,
@@ -42,7 +50,7 @@ enum Action {
 
 /// The actions, each with its possible weights. A walk picks one weight for each action. An action with twice the
 /// weight happens twice as often.
-const ACTIONS: [(Action, &[u32]); 14] = [
+const ACTIONS: [(Action, &[u32]); 18] = [
     (Action::Deliver, &[200, 600]),
     (Action::Duplicate, &[0, 10, 60]),
     (Action::Lose, &[0, 4, 60]),
@@ -53,6 +61,10 @@ const ACTIONS: [(Action, &[u32]); 14] = [
     (Action::Depose, &[0, 1, 4]),
     (Action::Version, &[0, 2]),
     (Action::Restart, &[0, 1, 4]),
+    (Action::RestartAgent, &[0, 1, 6]),
+    (Action::ResumeLease, &[10, 100]),
+    (Action::Watch, &[0, 40]),
+    (Action::Revoke, &[0, 0, 10]),
     (Action::Pause, &[0, 0, 3]),
     (Action::Resume, &[10]),
     (Action::Learn, &[20, 60]),
@@ -118,6 +130,9 @@ impl Walk {
             let action = self.choose();
             let which = self.rng.below(self.nodes.len() as u32) as usize;
             self.act(action, which);
+            if matches!(action, Action::Watch | Action::Revoke) {
+                self.watch(which, action == Action::Revoke)?;
+            }
             self.judge.check_tokens(&self.nodes[self.leadership.node])?;
             if self.now_ns >= self.leadership.ends_ns {
                 self.elect();
@@ -144,6 +159,7 @@ impl Walk {
                 let leader = self.nodes[self.leadership.node].address;
                 let now = self.nodes[which].clocks.read(self.now_ns, &mut self.rng);
                 self.nodes[which].holder.handle_leader(now.mono, Some(leader));
+                self.nodes[which].wanted.retain(|wanted| wanted.id.is_some());
                 if self.rng.below(20) == 0 {
                     self.release_held(which);
                 }
@@ -188,7 +204,7 @@ impl Walk {
             Action::Version => self.leadership.commit_version(),
             Action::Resume => self.resume(which),
             _ if is_paused => {}
-            Action::Tick => self.step(which, |_, _| {}),
+            Action::Tick | Action::Watch | Action::Revoke => self.step(which, |_, _| {}),
             Action::Clock => self.change_clock(which),
             Action::Acquire => self.acquire(which),
             Action::Release => self.release(which),
@@ -197,6 +213,13 @@ impl Walk {
                 self.judge.coverage.restarts += 1;
                 self.nodes[which].start(self.now_ns, self.rules, &mut self.rng);
             }
+            // A program counts its lease on the monotonic clock, which is wrong in this case.
+            Action::RestartAgent if self.clock_case == 4 => {}
+            Action::RestartAgent => {
+                self.end_leadership_of(which);
+                self.nodes[which].restart_agent(self.now_ns, self.rules, &mut self.rng);
+            }
+            Action::ResumeLease => self.resume_lease(which),
             Action::Pause => {
                 self.end_leadership_of(which);
                 self.judge.coverage.pauses += 1;
@@ -267,9 +290,16 @@ impl Walk {
         node.handle_timeout(&now, claim.as_ref());
         while let Some((id, event)) = node.holder.poll_event() {
             self.judge.count_event(event);
-            // `Lost` and `Refused` end the request.
-            if !matches!(event, LockEvent::Queued(_) | LockEvent::Delayed | LockEvent::Granted(_)) {
-                node.wanted.retain(|wanted| wanted.id != id);
+            let Some(at) = node.wanted.iter().position(|wanted| wanted.id == Some(id)) else {
+                continue;
+            };
+            match event {
+                LockEvent::Granted(_) => {
+                    self.judge.coverage.resumed += u64::from(node.wanted[at].former.is_some());
+                    node.wanted[at].granted_ns.get_or_insert(self.now_ns);
+                }
+                LockEvent::Lost | LockEvent::Refused(_) => _ = node.wanted.remove(at),
+                _ => {}
             }
         }
         while let Some(sent) = node.send(&now, self.datagram_bytes) {
@@ -281,7 +311,7 @@ impl Walk {
     }
 
     fn acquire(&mut self, which: usize) {
-        if self.nodes[which].wanted.len() == WANTED {
+        if self.nodes[which].wanted.len() >= WANTED {
             return;
         }
         let (name, mut slots) = *pick(&mut self.rng, &self.locks);
@@ -289,18 +319,69 @@ impl Walk {
         if self.rng.below(20) == 0 {
             slots = 1 + self.rng.below(3) as u16;
         }
-        let only_tries = self.rng.below(4) == 0;
+        let mode = if self.rng.below(4) == 0 { Mode::Try } else { Mode::Wait };
+        let note = *pick(&mut self.rng, &["", "x", "y"]);
         self.step(which, |node, now| {
             // If the node has no room for another request, the program does without the lock.
-            let holder = &mut node.holder;
-            let id = match only_tries {
-                true => holder.try_acquire(now.mono, name, slots),
-                false => holder.acquire(now.mono, name, slots),
-            };
-            if let Ok(id) = id {
-                node.wanted.push(Wanted { id, name, slots });
+            if let Ok(id) = node.holder.ask(now.mono, &Ask { name, slots, note, mode }) {
+                node.wanted.push(Wanted {
+                    id: Some(id),
+                    former: None,
+                    granted_ns: None,
+                    name,
+                    slots,
+                });
             }
         });
+    }
+
+    fn resume_lease(&mut self, which: usize) {
+        let at = self.rng.below(WANTED as u32) as usize;
+        let node = &mut self.nodes[which];
+        let Some(&wanted @ Wanted { former: Some((token, until)), name, slots, .. }) =
+            node.wanted.get(at)
+        else {
+            return;
+        };
+        let ask = Ask { name, slots, note: "x", mode: Mode::Resume { token, until } };
+        let now = node.clocks.read(self.now_ns, &mut self.rng);
+        // The program whose lock is lost hears of it, and does not pass on its token.
+        if wanted.id.is_some_and(|id| node.holder.held(&now, id).is_none()) {
+            return;
+        }
+        match (node.holder.ask(now.mono, &ask).ok(), wanted.id) {
+            (None, _) => self.judge.coverage.not_resumed += 1,
+            (id, None) => node.wanted[at].id = id,
+            (id, Some(_)) => node.wanted.push(Wanted { id, ..wanted }),
+        }
+        self.step(which, |_, _| {});
+    }
+
+    /// A program asks who holds a lock, or looks for the answer.
+    fn watch(&mut self, which: usize, revokes: bool) -> Verdict {
+        let node = &mut self.nodes[which];
+        if node.paused_at.is_some() {
+            return Ok(());
+        }
+        let now = node.clocks.mono(self.now_ns);
+        let new = (pick(&mut self.rng, &self.locks).0, now, self.now_ns);
+        let (name, since, since_ns) = *node.watched.get_or_insert(new);
+        let interest = Interest { since, stays: true, revoke: 0 };
+        let watch = node.watches.watch(&mut node.holder, now, name, interest);
+        let Some(watch) = watch.ok().filter(|watch| watch.as_of >= Some(since)) else {
+            return Ok(());
+        };
+        let (held, revoke) = (watch.held, watch.newest);
+        node.watched = None;
+        if revokes {
+            let _ =
+                node.watches.watch(&mut node.holder, now, name, Interest { revoke, ..interest });
+        }
+        if held == 0 {
+            self.judge.check_free(name, since_ns, self.now_ns, &mut self.nodes)
+        } else {
+            Ok(())
+        }
     }
 
     /// A program releases a lock, or stops waiting for it.
@@ -309,8 +390,9 @@ impl Walk {
         if count > 0 {
             let at = self.rng.below(count) as usize;
             self.step(which, |node, now| {
-                let wanted = node.wanted.remove(at);
-                node.holder.release(now.mono, wanted.id);
+                if let Some(id) = node.wanted.remove(at).id {
+                    node.holder.release(now.mono, id);
+                }
             });
         }
     }
@@ -320,8 +402,9 @@ impl Walk {
         self.step(which, |node, now| {
             let Node { wanted, holder, .. } = node;
             wanted.retain(|wanted| {
-                let is_held = holder.held(now, wanted.id).is_some();
-                !(is_held && holder.release(now.mono, wanted.id))
+                !wanted.id.is_some_and(|id| {
+                    holder.held(now, id).is_some() && holder.release(now.mono, id)
+                })
             });
         });
     }

@@ -29,6 +29,7 @@ mod events;
 mod figures;
 mod founding;
 mod guests;
+mod holders;
 mod join;
 mod keys;
 mod leader;

@@ -214,7 +214,9 @@ pub(crate) struct HeldLock<'a> {
     pub(crate) slots: u64,
     pub(crate) token: u64,
     pub(crate) left_ms: u64,
+    #[serde(default)]
     pub(crate) until: u64,
+    #[serde(default)]
     pub(crate) revoked: bool,
 }
 

@@ -85,6 +85,7 @@ impl<'s> Services<'s> {
         discovery.wait_for_sources(voting, &mut driver.poll, takes_signals);
         let address = discovery.first_address(voting, &mut driver.poll, takes_signals);
         start_node(driver, locks, address.map_err(StartError::Address)?, &settings.member.tags)?;
+        locks.succeed(os::now());
         let mut keys = KeyOrders::new(settings.keys.is_on(), driver.start_helper, DISK);
         let directory = driver.state.as_ref().map(|state| state.parts().1);
         keys.start(settings.keys.file, directory, driver.node, messages);

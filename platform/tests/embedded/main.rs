@@ -213,6 +213,29 @@ fn lock_is_held_by_one_agent_at_a_time() {
     assert!(next.lost().wait(LONG) && !next.is_held());
 }
 
+#[test]
+fn lock_is_watched_revoked_and_kept() {
+    let directory = Directory::new();
+    let (first, second) = pair(&directory);
+    let lock = first.lock("a").note("here").wait(LONG).expect("a free lock");
+    let held = second.holders("a").wait().expect("an answer");
+    let [holder] = &held.holders[..] else { panic!("{held:?}") };
+    assert_eq!((holder.token, &*holder.name, &*holder.note), (lock.token(), "first", "here"));
+    thread::scope(|scope| {
+        let watcher = scope.spawn(|| second.holders("a").after(held.version, LONG).wait());
+        let unlock = scope.spawn(|| second.unlock("a").wait());
+        assert!(lock.lost().wait(LONG));
+        assert!(!watcher.is_finished() && !unlock.is_finished());
+        drop(lock);
+        assert_eq!(unlock.join().expect("no panic").expect("an answer"), 1);
+        assert_eq!(watcher.join().expect("no panic").expect("an answer").held, 0);
+    });
+    assert_eq!(second.unlock("a").wait().expect("an answer"), 0);
+    drop(first.lock("a").at_least(LONG).wait(LONG).expect("a free lock"));
+    let refused = second.lock("a").wait(Duration::from_millis(200)).expect_err("it is kept");
+    assert!(matches!(refused, LockError::Held(_)), "{refused}");
+}
+
 /// A leader and a member with the tag `role=web`. Each of them knows the other one.
 fn pair(directory: &Directory) -> (Agent, Agent) {
     let first = founder("first", directory).lease(LEASE).start().expect("it starts");

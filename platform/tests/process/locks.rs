@@ -136,6 +136,51 @@ fn holders_keep_their_locks_when_the_leader_is_killed() {
     take(&council.agents[other], "a");
 }
 
+/// The watcher hears nothing of the change of leader. Only the release of the lock ends its wait.
+#[test]
+fn watcher_and_note_outlast_a_killed_leader() {
+    let mut council = cluster_with(&["--state-dir=STATE"]);
+    let first = council.leader_after(0);
+    let (holder, other) = ((first.agent + 1) % 3, (first.agent + 2) % 3);
+    let token = take(&council.agents[holder], "a?note=here");
+    let (_, held) = ask(&council.agents[other], "GET", "a/holders");
+    assert_eq!(held["holders"][0]["note"], "here");
+    let path = format!("/v1/locks/a/holders?wait=50&after={}", held["version"].as_str().unwrap());
+    let api = council.agents[other].api().to_path_buf();
+    let watcher = thread::spawn(move || request(&api, "GET", &path).unwrap());
+    council.agents[first.agent].crash();
+    take(&council.agents[other], "b");
+    assert_eq!(ask(&council.agents[holder], "GET", "a/holders").1, held);
+    assert!(!watcher.is_finished());
+    ask(&council.agents[holder], "DELETE", &format!("a?token={token}"));
+    assert!(watcher.join().unwrap().1.contains("\"held\":0"));
+}
+
+#[test]
+fn lock_is_resumed_after_a_restart_of_any_agent() {
+    let mut council = cluster_with(&["--state-dir=STATE"]);
+    let leader = council.leader_after(0).agent;
+    for at in [(leader + 1) % 3, leader] {
+        let name = at.to_string();
+        let token = take(&council.agents[at], &name);
+        let until = &ask(&council.agents[at], "GET", &format!("{name}?token={token}")).1["until"];
+        council.agents[at].crash();
+        council.restart(&[at]);
+        let (status, answer) =
+            ask(&council.agents[at], "PUT", &format!("{name}?resume={token}&until={until}"));
+        assert_eq!((status, &answer["token"]), (200, &token.into()), "{answer}");
+    }
+}
+
+#[test]
+fn open_connection_hears_that_the_lock_is_revoked() {
+    let council = Council::found(1, LONG_LEASE);
+    let stream = hold_open(&council.agents[0]);
+    assert_eq!(ask(&council.agents[0], "DELETE", "a/holders").1["revoked"], 1);
+    let line = BufReader::new(stream).lines().map(Result::unwrap).find(|it| it.contains("lost"));
+    assert!(line.is_some_and(|line| line.contains("unlock")));
+}
+
 /// Takes the lock `a` with `hold=1`: the client holds the lock until the returned connection closes.
 fn hold_open(agent: &Agent) -> UnixStream {
     let mut stream = UnixStream::connect(agent.api()).unwrap();

@@ -188,7 +188,15 @@ fn leader_that_booted_after_requests_began_to_wait_keeps_their_order() {
     let mut ask = |from, (operation, ms)| {
         let mut buffer = [0; MTU_BYTES];
         let mut items = Builder::new(&mut buffer);
-        items.push(&section::Item { operation, number: 1, name: "a", slots: 1, token: 0, ms });
+        items.push(&section::Item {
+            note: "",
+            operation,
+            number: 1,
+            name: "a",
+            slots: 1,
+            token: 0,
+            ms,
+        });
         let stamp = lease::Stamp::new(from as u32, &now);
         let section = Section::Requests { stamp, items: Items::new(items.bytes()) };
         leader.handle_section(&now, Some(&claim), address(from), &section);

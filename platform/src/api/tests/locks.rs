@@ -28,28 +28,28 @@ impl World<Cluster> {
     }
 
     /// Returns the status and the JSON of the answer.
-    fn request(&mut self, request: &str) -> (u16, Value) {
+    pub(super) fn request(&mut self, request: &str) -> (u16, Value) {
         let mut client = self.send_request(request);
         let answer = self.answer_within(&mut client, 5_000).expect("an answer");
         (answer.status, json(&answer))
     }
 
     /// Takes a lock, and returns its token.
-    fn take(&mut self, path: &str) -> u64 {
+    pub(super) fn take(&mut self, path: &str) -> u64 {
         let (status, answer) = self.request(&format!("PUT /v1/locks/{path}"));
         assert_eq!(status, 200, "{answer}");
         answer["token"].as_u64().unwrap()
     }
 
     /// The second node asks for a lock, and waits if no slot is free.
-    fn acquire_on_second_node(&mut self, name: &str, slots: u16) {
+    pub(super) fn acquire_on_second_node(&mut self, name: &str, slots: u16) {
         self.app.locks[1].core.acquire(self.now, name, slots).unwrap();
         self.run_ms(100);
     }
 }
 
 /// Two clusters. The tests send their requests to node 0, which leads only the first cluster.
-fn clusters() -> [World<Cluster>; 2] {
+pub(super) fn clusters() -> [World<Cluster>; 2] {
     [founded(2, 0), founded(2, 1)]
 }
 

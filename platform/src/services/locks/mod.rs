@@ -194,6 +194,9 @@ pub(crate) struct Locks {
     last_request: u64,
     /// No lock expires before this instant.
     next_expiry: Instant,
+    /// The leases of the agent before this one end by this instant. No others can be resumed: this agent has lost or
+    /// released them.
+    former_leases_end: Instant,
     disruptions: u32,
     /// A request has changed since the last [`run`](Self::run).
     has_changed: bool,
@@ -213,6 +216,7 @@ impl Locks {
         clients: Vec::new(),
         last_request: 0,
         next_expiry: Instant::ZERO,
+        former_leases_end: Instant::ZERO,
         disruptions: 0,
         has_changed: false,
         stats: Stats { grants: 0, losses: 0, wait_us: 0 },
@@ -228,6 +232,11 @@ impl Locks {
         self.clients.clear();
     }
 
+    /// Lets clients resume the locks that they got from an agent which has ended before `now`.
+    pub(crate) fn succeed(&mut self, now: Instant) {
+        self.former_leases_end = now + lock::LEASE;
+    }
+
     /// Gives up all locks if the `count` of disruptions has changed. Call this after each reading of the clocks, before
     /// any other method.
     pub(crate) fn follow_disruptions(&mut self, count: u32) {
@@ -238,6 +247,7 @@ impl Locks {
 
     /// Gives up all locks that clients hold. The next [`run`](Self::run) tells the clients.
     pub(crate) fn lose_leases(&mut self) {
+        self.former_leases_end = Instant::ZERO;
         self.core.handle_disruption(os::random_or_time());
     }
 
@@ -290,6 +300,9 @@ impl Locks {
         }
         if self.clients.is_full() {
             return Err(AcquireError::Full.into());
+        }
+        if promised > self.former_leases_end {
+            return Err(AcquireError::Ended.into());
         }
         let id = self.core.ask(now, &ask)?;
         self.last_request += 1;
