@@ -42,15 +42,18 @@ test: ## all quick tests: units, the simulator, real processes
 	@.ci/setup base musl tests clients
 	@.ci/test
 
-lint: ## formatting, clippy, shellcheck, documentation and dependencies
+lint: ## formatting, clippy, shellcheck, ruff, mypy, documentation and dependencies
 	@.ci/setup base lint
 	cargo fmt --all --check
 	for crate in size-report/firmware examples/cortex-m fuzz benches tests/official_clock tests/etcd_locks; do \
 		cargo fmt --check --manifest-path $$crate/Cargo.toml || exit; done
 	cargo clippy $(ALL) --all-targets --test sim --test model -- -D warnings
 	RUSTDOCFLAGS="-D warnings" cargo doc $(ALL) --no-deps --lib
-	shellcheck .ci/run .ci/test .ci/static .ci/crash .ci/numbers .ci/monitoring deploy/midge-claim-gcs \
+	shellcheck .ci/run .ci/test .ci/static .ci/crash .ci/numbers .ci/monitoring .ci/hosts deploy/midge-claim-gcs \
 		deploy/midge-claim-s3 deploy/midge-claim-configmap
+	$(PEERS)/lint/bin/ruff format --no-cache --check examples/*.py examples/clients/*.py tests/hosts tests/python
+	$(PEERS)/lint/bin/ruff check --no-cache examples/*.py examples/clients/*.py tests/hosts tests/python
+	$(PEERS)/lint/bin/mypy --strict --python-version 3.10 --cache-dir $(TARGET_DIR)/mypy examples/*.py examples/clients/*.py
 	.ci/dependencies
 	.ci/service
 	.ci/numbers check
@@ -69,6 +72,7 @@ nightly: ## all that takes long: long runs, imitated clouds, other processors (r
 
 numbers: ## measure the figures of docs/numbers.md, which takes an hour (root)
 	{ $(MAKE) test size bench-peers bench-etcd bench-locks && cargo bench --package midge-agent --bench busy && \
+		.ci/hosts $(MIDGE_BIN) && \
 		$(MAKE) chaos ONLY=shrink && $(MAKE) chaos ONLY=takeover && $(MAKE) chaos ONLY=slow_disks; } >$(TARGET_DIR)/numbers.log 2>&1
 	.ci/numbers write $(TARGET_DIR)/numbers.log
 

@@ -3,7 +3,7 @@
 
 Copy this file to every node, and put the same line into each crontab:
 
-    0 2 * * *  midge lock nightly -- /usr/local/bin/nightly.py /srv/report.db $(date -I)
+    0 2 * * *  midge lock nightly -- /srv/nightly.py /srv/report.db $(date -I)
 
 One node gets the lock, and adds up the sales of all shops. If it fails before the end, the next node continues with the
 next shop. The others find that nothing is left to do. They may get the lock after midnight, so the crontab has to pass
@@ -26,13 +26,13 @@ CLAIM = "UPDATE report SET token = :token WHERE night = :night AND token <= :tok
 WRITE = "UPDATE report SET done = :done, sales = sales + :sales WHERE night = :night AND token = :token"
 
 
-def count_sales(shop):
+def count_sales(shop: int) -> int:
     """The work of the job."""
     time.sleep(0.1)
     return 100 + shop
 
 
-def main():
+def main() -> None:
     if len(sys.argv) != 3:
         sys.exit("nightly.py DATABASE NIGHT")
     path, night = sys.argv[1:]
@@ -41,7 +41,7 @@ def main():
     store.execute("CREATE TABLE IF NOT EXISTS report (night PRIMARY KEY, token, done, sales)")
     store.execute("INSERT OR IGNORE INTO report VALUES (?, 0, 0, 0)", [night])
 
-    def write(statement, **values):
+    def write(statement: str, **values: int) -> None:
         if store.execute(statement, {"night": night, "token": token, **values}).rowcount == 0:
             sys.exit(f"the store refuses token {token}: another node has got the lock")
 
