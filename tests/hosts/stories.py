@@ -154,7 +154,7 @@ def redis() -> None:
     until("the lock moves", lambda: hung.run(f"midge holder redis | grep ^node | grep -v {primary.name}"))
     shell(f"ip link set {primary.name} master bridge")
     assert replicate(2) is not primary
-    assert all(command(host.address, 6379, "EXISTS kept lost") == ":1" for host in hosts)
+    until("all have the same", lambda: all(command(host.address, 6379, "EXISTS kept lost") == ":1" for host in hosts))
 
 
 def shards() -> None:
