@@ -22,8 +22,7 @@ pub(crate) fn report_crashes() {
     let stack = libc::stack_t { ss_sp: (&raw mut STACK).cast(), ss_flags: 0, ss_size: STACK_BYTES };
     // SAFETY: nothing else uses `STACK`.
     unsafe { libc::sigaltstack(&raw const stack, ptr::null_mut()) };
-    let flags = SaFlags::SA_ONSTACK | SaFlags::SA_RESETHAND;
-    let action = SigAction::new(SigHandler::SigAction(report), flags, SigSet::empty());
+    let action = SigAction::new(SigHandler::SigAction(report), SaFlags::SA_ONSTACK, SigSet::empty());
     for signal in [Signal::SIGILL, Signal::SIGTRAP, Signal::SIGSEGV, Signal::SIGBUS, Signal::SIGFPE]
     {
         // SAFETY: the handler takes no lock, and allocates nothing.
@@ -47,7 +46,8 @@ extern "C" fn report(number: c_int, info: *mut libc::siginfo_t, context: *mut c_
     if poll(&mut [PollFd::new(stderr.as_fd(), PollFlags::POLLOUT)], PollTimeout::ZERO) == Ok(1) {
         let _ = nix::unistd::write(&stderr, line.as_bytes());
     }
-    // The signal has its default effect again, and arrives when this handler returns.
+    super::os::reset_signal(number);
+    // The signal arrives when this handler returns.
     let _ = raise(signal);
 }
 
