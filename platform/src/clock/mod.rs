@@ -1,7 +1,7 @@
 //! True time with an error bound. The ClockBound daemon provides it in segments, which are files in shared memory.
 //!
 //! This module copies a segment and reads the clocks. From both, [`midge::clockbound`] computes the time. The daemon
-//! may truncate or replace its file at any time: see `docs/decisions/reading-shared-memory.md`.
+//! may truncate or replace its file at any time: see `docs/clockbound.md`.
 
 mod clocks;
 pub(crate) mod disruptions;

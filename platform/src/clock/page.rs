@@ -132,7 +132,7 @@ impl Page {
     /// Copies the page. Returns the copy, which ends where the file ends, and the length of the file. If the page keeps
     /// changing, or a write does not end, the copy has the mark of an unfinished write, so it is not valid.
     ///
-    /// A copy is valid after three equal reads in a row. `docs/decisions/reading-shared-memory.md` says why.
+    /// A copy is valid after three equal reads in a row. `docs/clockbound.md` says why.
     #[inline(never)]
     pub(super) fn copy(&mut self) -> (&[u8], u64) {
         let Some(mapped) = &mut self.mapped else { return (&[], 0) };

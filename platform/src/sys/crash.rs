@@ -22,7 +22,8 @@ pub(crate) fn report_crashes() {
     let stack = libc::stack_t { ss_sp: (&raw mut STACK).cast(), ss_flags: 0, ss_size: STACK_BYTES };
     // SAFETY: nothing else uses `STACK`.
     unsafe { libc::sigaltstack(&raw const stack, ptr::null_mut()) };
-    let action = SigAction::new(SigHandler::SigAction(report), SaFlags::SA_ONSTACK, SigSet::empty());
+    let action =
+        SigAction::new(SigHandler::SigAction(report), SaFlags::SA_ONSTACK, SigSet::empty());
     for signal in [Signal::SIGILL, Signal::SIGTRAP, Signal::SIGSEGV, Signal::SIGBUS, Signal::SIGFPE]
     {
         // SAFETY: the handler takes no lock, and allocates nothing.

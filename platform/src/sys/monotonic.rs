@@ -17,6 +17,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use midge::{Duration, Instant};
 use nix::errno::Errno;
+use nix::libc;
+use nix::sys::signal::{SigEvent, SigevNotify, Signal};
 use nix::sys::time::{TimeSpec, TimeValLike};
 use nix::sys::timerfd::{self, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use nix::time::{ClockId, clock_gettime};
@@ -110,11 +112,8 @@ impl Alarm {
     /// The alarm rings when 4/5 of the time until the deadline are over, or after an hour. The caller then reads
     /// [`now`], and sets the alarm again if much time is left.
     pub(crate) fn set(&self, deadline: Instant) {
-        let wait = deadline.since(now()).min(Duration::from_secs(3_600)).scale(4, 5);
-        // Zero would stop the timer.
-        let wait = TimeSpec::microseconds(wait.as_micros().max(1).cast_signed());
         // This fails only for a time that is out of range.
-        let _ = self.0.set(Expiration::OneShot(wait), TimerSetTimeFlags::empty());
+        let _ = self.0.set(Expiration::OneShot(time_to_ring(deadline)), TimerSetTimeFlags::empty());
     }
 }
 
@@ -122,6 +121,40 @@ impl AsFd for Alarm {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.0.as_fd()
     }
+}
+
+/// Like an [`Alarm`], but lets this process continue if SIGSTOP has stopped it. It lasts as long as the process. The
+/// timers of the C library would link its threads.
+pub(crate) struct Waker(libc::c_int);
+
+impl Waker {
+    pub(crate) fn new() -> Result<Self, Errno> {
+        let signal = SigevNotify::SigevSignal { signal: Signal::SIGCONT, si_value: 0 };
+        let (mut event, mut id) = (SigEvent::new(signal), 0);
+        // SAFETY: the kernel reads the event, and writes the id.
+        Errno::result(unsafe {
+            libc::syscall(
+                libc::SYS_timer_create,
+                libc::CLOCK_BOOTTIME,
+                event.as_mut_ptr(),
+                &raw mut id,
+            )
+        })?;
+        Ok(Self(id))
+    }
+
+    pub(crate) fn set(&self, deadline: Instant) {
+        let wait = time_to_ring(deadline);
+        let once: [libc::c_long; 4] = [0, 0, wait.tv_sec() as _, wait.tv_nsec() as _];
+        // SAFETY: the kernel reads an interval and a time, each as seconds and nanoseconds.
+        unsafe { libc::syscall(libc::SYS_timer_settime, self.0, 0, &raw const once, 0_usize) };
+    }
+}
+
+fn time_to_ring(deadline: Instant) -> TimeSpec {
+    let wait = deadline.since(now()).min(Duration::from_secs(3_600)).scale(4, 5);
+    // Zero would stop the timer.
+    TimeSpec::microseconds(wait.as_micros().max(1).cast_signed())
 }
 
 #[cfg(test)]

@@ -207,6 +207,15 @@ fn command_ends_in_time_when_midge_lead_is_paused_and_the_agent_is_killed() {
 }
 
 #[test]
+fn command_ends_in_time_when_both_processes_are_paused_and_the_agent_is_killed() {
+    runs_again_after(PLAIN, &[STUBBORN], |cluster, node| {
+        kill(cluster.wrapper_pid(node), Signal::SIGSTOP).unwrap();
+        kill(child_of(cluster.wrapper_pid(node)), Signal::SIGSTOP).unwrap();
+        cluster.council.agents[node].crash();
+    });
+}
+
+#[test]
 fn daemon_ends_in_time_when_the_guard_is_paused_and_the_agent_is_killed() {
     runs_again_after("setsid $RUN & wait", &[STUBBORN], |cluster, node| {
         pause_for_good(child_of(cluster.wrapper_pid(node)));

@@ -22,7 +22,7 @@ use super::{ALARM_MARGIN, Answer, Certificate, Command, Lease, Loss, Outcome, wa
 use crate::programs::child::{has_no_children, next_ended, reap};
 use crate::programs::lifeline::Lifeline;
 use crate::sys::logger::complain;
-use crate::sys::monotonic::Alarm;
+use crate::sys::monotonic::{Alarm, Waker};
 use crate::sys::os::{self, Reason};
 
 /// After the command has ended, the processes that it has left behind have this long for their last output. Then they
@@ -94,8 +94,10 @@ fn start_and_guard(
     let sigchld = SignalFd::with_flags(&Signal::SIGCHLD.into(), flags)?;
     let (alarm, children) = (Alarm::new()?, Children::open()?);
     // If the guard is killed, the wrapper has to end the command, even if it is stopped.
-    let waker = Lifeline::new()?;
-    waker.attach(wrapper, Signal::SIGCONT);
+    let to_wrapper = Lifeline::new()?;
+    to_wrapper.attach(wrapper, Signal::SIGCONT);
+    // If both are stopped, the guard has to go on.
+    let waker = Waker::new()?;
     // The command stays in the wrapper's process group, because only this group gets the input and the signals of the
     // terminal. The guard moves to a session and a group of its own, for two reasons:
     // - A SIGSTOP to the wrapper's group must not stop the guard, too.
@@ -113,6 +115,7 @@ fn start_and_guard(
         lifeline.attach(receiver, Signal::SIGKILL);
     }
     let (token, certificate) = held;
+    waker.set(certificate.takeover_at());
     // The child waits for the byte that `write` sends below, and then executes the command. If this process was paused
     // after the agent's answer, the lease may be over. Then the child must not get the byte.
     if certificate.is_ending(os::now()) {
@@ -135,7 +138,7 @@ fn start_and_guard(
         has_got_sigterm: false,
         loss: Loss::NotRenewed,
     };
-    guard.run(&sigchld, &alarm);
+    guard.run(&sigchld, &alarm, &waker);
     shared.note_end();
     Ok(())
 }
@@ -158,7 +161,7 @@ fn take_own_name() {
 
 impl Guard<'_> {
     /// Returns when all processes of the command have ended.
-    fn run(&mut self, sigchld: &SignalFd, alarm: &Alarm) {
+    fn run(&mut self, sigchld: &SignalFd, alarm: &Alarm, waker: &Waker) {
         let (mut is_ending, mut round, mut next_check) = (false, 0, Instant::ZERO);
         let mut time_to_kill = Duration::ZERO;
         loop {
@@ -213,6 +216,7 @@ impl Guard<'_> {
             // While the command ends, only `find_successor` reads the answers of the agent.
             let is_read = !is_ending || next_check != Instant::FAR_FUTURE;
             let source = if is_read { self.lease.source() } else { None };
+            waker.set(self.certificate.takeover_at());
             wait(alarm, deadline, next, [Some(sigchld.as_fd()), signal_pipe, source]);
         }
     }
