@@ -156,8 +156,9 @@ impl Events {
             return Some(self.first());
         }
         let (life, seq) = id.split_once('-')?;
-        let (life, seq) = (parse_digits(life, 16)?, parse_number(seq.as_bytes())?);
-        let is_known = life == u64::from(self.life) && seq <= self.last;
+        let life = u32::try_from(parse_digits(life, 16)?).ok()?;
+        let seq = parse_number(seq.as_bytes())?;
+        let is_known = life == self.life && seq <= self.last;
         Some(if is_known { seq + 1 } else { 0 })
     }
 
