@@ -1,6 +1,6 @@
 //! `/v1/locks`: clients take, renew, release and list locks.
 
-use midge::limits::{LOCK_SHOWN, LOCK_SLOTS};
+use midge::limits::{LOCK_NAME_BYTES, LOCK_SHOWN, LOCK_SLOTS};
 use midge::lock::{LockOverview, Overview};
 use midge::wire::Token;
 use midge::{Duration, Instant, Validity};
@@ -9,7 +9,9 @@ use serde::{Serialize, Serializer};
 use super::call::{Call, Outcome};
 use super::{Api, UNIX, types};
 use crate::http::{Cursor, SLOTS, StatusCode, Topic, Verb};
-use crate::services::locks::{Holding, Progress, REQUEST_BYTES, Ticket, WAITERS, Wanted};
+use crate::services::locks::{
+    Holding, Progress, REQUEST_BYTES, Ticket, WAITERS, WRONG_NAME, Wanted,
+};
 use crate::services::refusal::{Refusal, check_leader};
 use crate::sys::json::{Text, Texts};
 
@@ -84,8 +86,12 @@ fn write_held(call: &mut Call<'_, '_>, name: &str, held: &Holding) -> Outcome {
 }
 
 fn name_and_token<'c>(call: &mut Call<'c, '_>) -> Outcome<(&'c str, u64)> {
+    let name = call.required("name")?;
+    if name.len() > LOCK_NAME_BYTES {
+        return Err(call.invalid("name", &WRONG_NAME));
+    }
     call.required("token")?;
-    Ok((call.required("name")?, call.number("token", 0..=(1 << 53) - 1)?.unwrap_or(0)))
+    Ok((name, call.number("token", 0..=(1 << 53) - 1)?.unwrap_or(0)))
 }
 
 /// Answers whether a client of this agent still holds the lock. `POST` also renews it.

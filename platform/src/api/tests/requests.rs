@@ -73,6 +73,8 @@ fn malformed_value_does_not_count_as_a_default() {
     ] {
         check_refusal(&mut world, request, text);
     }
+    let long_name = format!("DELETE /v1/locks/{}?token=1", "x".repeat(65));
+    check_refusal(&mut world, &long_name, "1 to 64 bytes");
 }
 
 /// People paste a key where its fingerprint belongs, or into the wrong window.
