@@ -144,16 +144,8 @@ impl<const N: usize> Swim<N> {
         {
             self.end_outdated_session(slot);
         }
-        let (mut ping, mut hello) = (None, None);
-        if datagram.has(kind::HELLO) {
-            for section in datagram.sections() {
-                match section {
-                    Section::Ping(number) => ping = Some(number),
-                    Section::Hello(introduction) => hello = Some(introduction),
-                    _ => {}
-                }
-            }
-        }
+        let hello = datagram.hello();
+        let ping = hello.as_ref().and_then(|_| datagram.ping());
         // `unseal` or `open` has checked the length, so it fits into 16 bits.
         let bytes = received.bytes.len() as u16;
         let token = hello.as_ref().map(|hello| hello.token);
@@ -308,8 +300,10 @@ impl<const N: usize> Swim<N> {
         if !datagram.has(kind::CHALLENGE) {
             self.note_datagram(slot);
         }
-        for section in datagram.sections() {
-            self.receive_section(slot, sender.address, header, &section);
+        let mut sections = datagram.sections();
+        // `for` would copy each section, and so need more stack.
+        while let Some(section) = &sections.next() {
+            self.receive_section(slot, sender.address, header, section);
         }
         // A goodbye holds for the rest of the member's life: an earlier datagram may arrive after it.
         if !header.mood.stays() && header.incarnation >= self.row(slot).incarnation {

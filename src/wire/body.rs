@@ -15,13 +15,13 @@ use crate::bytes;
 /// The caller checks whether the value makes sense.
 pub fn take<'a, T: Deserialize<'a> + Serialize>(bytes: &mut &'a [u8]) -> Option<T> {
     let mut deserializer = Deserializer::from_flavor(Input { rest: bytes, is_cut: false });
-    let value = T::deserialize(&mut deserializer).ok()?;
+    let value = T::deserialize(&mut deserializer).ok();
     let rest = deserializer.finalize().ok()?;
-    if Builder::measure(&value) != bytes.len() - rest.len() {
+    if Builder::measure(value.as_ref()?) != bytes.len() - rest.len() {
         return None;
     }
     *bytes = rest;
-    Some(value)
+    value
 }
 
 /// Like [`take`], for a value that has to fill all `bytes`.

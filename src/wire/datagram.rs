@@ -4,7 +4,7 @@ use core::ops::RangeInclusive;
 
 use super::header::{BYTES_MIN, FRONT_BYTES, Header, VERSION, has_checksum};
 use super::kind::{self, bit_of};
-use super::{Builder, Items, Section, take};
+use super::{Builder, Hello, Items, Section, Token, decode, take};
 use crate::address::Address;
 use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
@@ -34,6 +34,7 @@ pub(crate) fn check_length(bytes: &[u8]) -> Result<(), Reject> {
 ///
 /// # Errors
 /// [`Malformed`], with the position and the reason.
+#[inline(never)] // Its stack is free again when the node acts on the sections.
 pub fn read(bytes: &[u8]) -> Result<Datagram<'_>, Malformed> {
     let mut rest = bytes.get(FRONT_BYTES..).unwrap_or_default();
     let Some(header) = take(&mut rest).filter(Header::is_valid) else {
@@ -106,6 +107,18 @@ impl<'a> Datagram<'a> {
         self.kinds >> kind::OTHER_PARTS != 0
     }
 
+    pub(crate) fn hello(&self) -> Option<Hello<'a>> {
+        Hello::decode(self.body(kind::HELLO)?)
+    }
+
+    pub(crate) fn ping(&self) -> Option<Token> {
+        decode(self.body(kind::PING)?)
+    }
+
+    fn body(&self, kind: u8) -> Option<&'a [u8]> {
+        self.has(kind).then_some(self.sections.0)?.find(|it| it.kind == kind).map(|it| it.body)
+    }
+
     /// The sections, in order.
     pub fn sections(&self) -> Sections<'a> {
         self.sections
@@ -126,6 +139,7 @@ impl<'a> Sections<'a> {
 impl<'a> Iterator for Sections<'a> {
     type Item = Section<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Section<'a>> {
         let PartSection { kind, body } = self.0.next()?;
         Section::decode(kind, body)

@@ -59,12 +59,13 @@ impl<'a> Details<'a> {
     }
 
     pub(super) fn decode(mut body: &'a [u8]) -> Option<Self> {
-        let mut details: Self = take(&mut body)?;
+        let mut decoded: Option<Self> = take(&mut body);
+        let details = decoded.as_mut()?;
         if details.protocol_high >= LONG_DETAILS_PROTOCOL && !body.is_empty() {
             details.long = Some(take(&mut body)?);
         }
         details.later = body;
-        Some(details)
+        decoded
     }
 
     /// The whole name, and the tags in two parts.

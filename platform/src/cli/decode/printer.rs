@@ -191,7 +191,7 @@ impl<'a> Serializer for &'a mut Printer {
 
     /// Another node may have chosen the text. Quotes keep it from imitating other fields.
     fn serialize_str(self, text: &str) -> Result {
-        if !self.is_json {
+        if !self.is_json && !text.is_empty() {
             return self.plain(&Quoted(text));
         }
         self.plain(&"\"")?;

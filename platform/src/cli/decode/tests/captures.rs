@@ -130,7 +130,7 @@ fn incomplete_packet_is_an_error() {
     let file = pcap(MICROS, 101, &[short, whole], true);
     let (outcome, out) = run(&file, None, false);
     assert_eq!(outcome, Err(Failure::Failed));
-    assert!(out.contains("bytes 12, error the capture does not contain all of it"), "{out}");
+    assert!(out.contains("bytes 12, error \"the capture does not contain all of it"), "{out}");
     assert!(out.contains("section ping"), "{out}");
     // If the file ends within a packet, the packets before it are still shown.
     for cut in [1, 15, 17, 60] {
@@ -165,7 +165,7 @@ fn long_udp_datagram_counts_as_too_long_and_not_as_incomplete() {
         let packet = [&tagged[..], &ipv6(&udp(&vec![1; bytes]))].concat();
         let (outcome, out) = run(&pcap(MICROS, 1, &[packet], true), None, false);
         assert_eq!(outcome, Err(Failure::Failed));
-        let expected = format!("bytes {bytes}, error longer than 1200 bytes");
+        let expected = format!("bytes {bytes}, error \"longer than 1200 bytes");
         assert!(out.contains(&expected), "{out}");
     }
 }
