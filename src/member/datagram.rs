@@ -144,13 +144,12 @@ impl<const N: usize> Swim<N> {
         {
             self.end_outdated_session(slot);
         }
-        let hello = datagram.hello();
-        let ping = hello.as_ref().and_then(|_| datagram.ping());
+        let (hello, ping) = &datagram.greeting();
         // `unseal` or `open` has checked the length, so it fits into 16 bits.
         let bytes = received.bytes.len() as u16;
         let token = hello.as_ref().map(|hello| hello.token);
         let seal = received.seal;
-        let sender = Sender { address, source: from, bytes, ping, hello: token, seal };
+        let sender = Sender { address, source: from, bytes, ping: *ping, hello: token, seal };
         let advertised = datagram.header.advertised;
         if advertised.is_some_and(|address| address == self.own_row().address) {
             return Err(self.receive_from_own_address(&sender, hello.as_ref()));
@@ -158,7 +157,7 @@ impl<const N: usize> Swim<N> {
         if self.is_repeated(known, &sender) {
             return Err(Reject::Unproven);
         }
-        let member = match &hello {
+        let member = match hello {
             // If this node refuses the hello, it ignores the rest of the datagram, too.
             Some(hello) => self.receive_hello(&sender, &datagram.header, hello)?,
             None => known.filter(|slot| self.row(*slot).is_live() && self.is_from(*slot, &sender)),

@@ -4,8 +4,8 @@
 use core::convert::Infallible;
 use core::marker::PhantomData;
 
+use postcard::Deserializer;
 use postcard::de_flavors::Flavor;
-use postcard::{Deserializer, UnexpectedEnd};
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::Builder;
@@ -14,13 +14,9 @@ use crate::bytes;
 /// Takes a value from the front of `bytes`. `None` if they end too early, or are not the shortest encoding of a value.
 /// The caller checks whether the value makes sense.
 pub fn take<'a, T: Deserialize<'a> + Serialize>(bytes: &mut &'a [u8]) -> Option<T> {
-    let mut deserializer = Deserializer::from_flavor(Input { rest: bytes, is_cut: false });
-    let value = T::deserialize(&mut deserializer).ok();
-    let rest = deserializer.finalize().ok()?;
-    if Builder::measure(value.as_ref()?) != bytes.len() - rest.len() {
-        return None;
-    }
-    *bytes = rest;
+    let mut input = Input { rest: bytes, is_cut: false };
+    let value = T::deserialize(&mut Deserializer::from_flavor(&mut input)).ok();
+    input.finish(bytes, Builder::measure(value.as_ref()?))?;
     value
 }
 
@@ -35,10 +31,17 @@ struct Input<'a> {
     is_cut: bool,
 }
 
+impl<'a> Input<'a> {
+    /// Removes what was read from `bytes`, if it has this length.
+    fn finish(&self, bytes: &mut &'a [u8], len: usize) -> Option<()> {
+        (!self.is_cut && len == bytes.len() - self.rest.len()).then(|| *bytes = self.rest)
+    }
+}
+
 impl<'a> Flavor<'a> for Input<'a> {
-    type Remainder = &'a [u8];
+    type Remainder = ();
     type PopError = Infallible;
-    type FinalizeError = UnexpectedEnd;
+    type FinalizeError = Infallible;
 
     #[inline]
     fn pop(&mut self) -> Result<u8, Infallible> {
@@ -53,8 +56,8 @@ impl<'a> Flavor<'a> for Input<'a> {
         Ok(bytes.unwrap_or_default())
     }
 
-    fn finalize(self) -> Result<&'a [u8], UnexpectedEnd> {
-        if self.is_cut { Err(UnexpectedEnd) } else { Ok(self.rest) }
+    fn finalize(self) -> Result<(), Infallible> {
+        Ok(())
     }
 }
 

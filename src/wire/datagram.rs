@@ -4,7 +4,7 @@ use core::ops::RangeInclusive;
 
 use super::header::{BYTES_MIN, FRONT_BYTES, Header, VERSION, has_checksum};
 use super::kind::{self, bit_of};
-use super::{Builder, Hello, Items, Section, Token, decode, take};
+use super::{Builder, Hello, Items, Section, Token, take};
 use crate::address::Address;
 use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
@@ -107,16 +107,20 @@ impl<'a> Datagram<'a> {
         self.kinds >> kind::OTHER_PARTS != 0
     }
 
-    pub(crate) fn hello(&self) -> Option<Hello<'a>> {
-        Hello::decode(self.body(kind::HELLO)?)
-    }
-
-    pub(crate) fn ping(&self) -> Option<Token> {
-        decode(self.body(kind::PING)?)
-    }
-
-    fn body(&self, kind: u8) -> Option<&'a [u8]> {
-        self.has(kind).then_some(self.sections.0)?.find(|it| it.kind == kind).map(|it| it.body)
+    /// The hello, and the number of the ping that comes with it.
+    #[inline(never)] // Its stack is free again when the node acts on the sections.
+    pub(crate) fn greeting(&self) -> (Option<Hello<'a>>, Option<Token>) {
+        let mut greeting = (None, None);
+        if self.has(kind::HELLO) {
+            for section in self.sections {
+                match section {
+                    Section::Hello(hello) => greeting.0 = Some(hello),
+                    Section::Ping(number) => greeting.1 = Some(number),
+                    _ => {}
+                }
+            }
+        }
+        greeting
     }
 
     /// The sections, in order.
@@ -139,7 +143,6 @@ impl<'a> Sections<'a> {
 impl<'a> Iterator for Sections<'a> {
     type Item = Section<'a>;
 
-    #[inline]
     fn next(&mut self) -> Option<Section<'a>> {
         let PartSection { kind, body } = self.0.next()?;
         Section::decode(kind, body)

@@ -76,7 +76,6 @@ impl<'a> Section<'a> {
     }
 
     /// Whether a node can have sent this section.
-    #[inline(never)] // Its stack is not needed during decoding.
     pub(super) fn is_valid(&self) -> bool {
         match self {
             Self::PingReq(request) => request.target.is_usable(),
