@@ -45,7 +45,7 @@ const TICK: Duration = Duration::from_millis(125);
 /// The count of ticks begins anew after this many, so that it fits into a `NonZeroU8`.
 const TICKS: u16 = 255;
 
-/// A rule of section 2.14 of `docs/wire.md`.
+/// A rule for nodes with several keys. The council rests on these.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Rule {
     /// A node with several keys greets a member under each of them if that member does not answer a request.
