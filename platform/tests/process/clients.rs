@@ -336,8 +336,8 @@ fn each_command_of_the_clients_works_with_real_agents() {
 
 #[test]
 fn leadership_moves_to_the_only_node_with_a_job_of_a_client() {
-    let council = Council::found(3, LONG_LEASE);
-    for client in Client::all() {
+    let try_client = |client: Client| {
+        let council = Council::found(3, LONG_LEASE);
         let agent = &council.agents[follower(&council)];
         let ran = client.directory.path("ran");
         let script = format!(">{}; exec sleep 600", ran.display());
@@ -352,7 +352,12 @@ fn leadership_moves_to_the_only_node_with_a_job_of_a_client() {
         for observer in &council.agents {
             wait_for_tag(observer, agent, "leader-job", None);
         }
-    }
+    };
+    thread::scope(|scope| {
+        for client in Client::all() {
+            scope.spawn(move || try_client(client));
+        }
+    });
 }
 
 #[test]

@@ -153,10 +153,20 @@ fn deleted_seeds_are_published_again() {
 fn check_fails_on_members_that_return_without_the_voter() {
     let mut council = Council::found(1, DURABLE);
     let seed = council.agents[0].addr().to_string();
-    let member =
-        || Options { join: vec![seed.clone()], ..voter(&["--state-dir=STATE", "--voter=never"]) };
+    let member = || voter(&["--state-dir=STATE", "--voter=never"]);
     council.join(vec![member(), member()]);
-    council.agents[1..].iter().for_each(|it| _ = it.wait_for_log(&["event=leader ", "self=false"]));
+    for agent in &council.agents[1..] {
+        let wait_for_syncs = |count| {
+            eventually("the record is stored", || {
+                let stats = agent.get("/v1/stats")?;
+                if stats["syncs"].as_u64() >= Some(count) { Ok(()) } else { Err(stats.to_string()) }
+            });
+        };
+        // The first record has no council.
+        wait_for_syncs(1);
+        assert!(agent.client(&["join", &seed]).status.success());
+        wait_for_syncs(2);
+    }
     council.agents[0].crash();
     for agent in &mut council.agents[1..] {
         agent.signal(Signal::SIGTERM);

@@ -6,6 +6,8 @@
 
 use std::fmt::Write;
 
+use midge::limits::VOTERS;
+use midge::limits::VOTERS;
 use midge::rng::mix;
 use midge::{Address, Change, Event, Incarnation, State};
 
@@ -36,6 +38,10 @@ const WINDOW_PERIODS: u64 = 10;
 ///
 /// The sum is 77. The remaining 3 are for pages of member tables.
 const DATAGRAMS_PER_PERIOD: u64 = 80;
+
+/// What a voter may send to each other voter in a second, besides: right after the loss of a leader, it asks for a vote
+/// and a pre-vote 16 times in a lease of 1 s.
+const DATAGRAMS_PER_VOTER: u64 = 32;
 
 /// How many datagrams each host adds to a node's limit for a window: 4 if the node joins through this host, and 4 if
 /// this host joins through the node. The 4 are a challenge, a hello, a page and the node's details. A joining node also
@@ -194,7 +200,10 @@ impl World {
         self.totals.datagrams_in_window = self.totals.datagrams_in_window.max(sent);
         let hosts = self.hosts.len() as u64;
         let per_host = DATAGRAMS_PER_HOST + hosts / ROWS_PER_PAGE;
-        let bound = WINDOW_PERIODS * DATAGRAMS_PER_PERIOD + hosts * per_host;
+        let seconds = WINDOW_PERIODS * u64::from(self.rules.period_ms) / 1_000;
+        let voters = if self.rules.council.is_some() { hosts.min(VOTERS as u64) } else { 1 };
+        let for_voters = (voters - 1) * DATAGRAMS_PER_VOTER * seconds;
+        let bound = WINDOW_PERIODS * DATAGRAMS_PER_PERIOD + hosts * per_host + for_voters;
         if sent > bound && self.rules.lifeguard {
             self.fail(process, format!("it sends without end: more than {bound} in 10 periods"));
         }
