@@ -48,10 +48,11 @@ impl<'de> Visitor<'de> for Fill<'_> {
 
 /// For `#[serde(with = …)]`: an unsigned number with all its bytes, in little-endian order. One of more than 16 bits is
 /// an id or a hash, which people see in hexadecimal digits.
-pub(crate) mod fixed {
+pub mod fixed {
     use super::{Deserializer, Error, Fill, Serializer};
 
-    pub(crate) fn serialize<T: Copy + Into<u64>, S: Serializer>(
+    /// Writes the number.
+    pub fn serialize<T: Copy + Into<u64>, S: Serializer>(
         number: &T,
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
@@ -63,7 +64,8 @@ pub(crate) mod fixed {
         }
     }
 
-    pub(crate) fn deserialize<'de, T: TryFrom<u64>, D: Deserializer<'de>>(
+    /// Reads the number.
+    pub fn deserialize<'de, T: TryFrom<u64>, D: Deserializer<'de>>(
         deserializer: D,
     ) -> Result<T, D::Error> {
         let mut bytes = [0; 8];

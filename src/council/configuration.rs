@@ -45,6 +45,12 @@ impl Configuration {
         Self { old: voters, new: Vec::new() }
     }
 
+    /// Whether there are no voters.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.old.is_empty() && self.new.is_empty()
+    }
+
     /// Whether the voters are changing.
     #[must_use]
     pub fn is_joint(&self) -> bool {

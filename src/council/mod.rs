@@ -114,7 +114,7 @@ impl Council {
 
     /// `config` has the id of the node.
     pub(crate) fn init(&mut self, config: &Config<'_>, now: &Now) {
-        let mut record = config.record.cloned().unwrap_or(Record::EMPTY);
+        let mut record = config.record.map_or_else(|| Record::EMPTY, Record::clone);
         // Rule 11: the record of another id is only a memory. It stays on the disk until there is news to store.
         let is_foreign = record.node != config.id && record.council.is_some();
         if record.node != config.id {

@@ -86,7 +86,7 @@ impl Record {
         let State { version, configuration, constants } = &self.state;
         let is_state_valid = if *version == Version::ZERO {
             // Version 0.1 has stored no state on a member without a vote, only its council.
-            *configuration == Configuration::EMPTY
+            configuration.is_empty()
                 && (constants.are_valid()
                     || *constants == Constants::NONE && !self.council.is_some())
         } else {

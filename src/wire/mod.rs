@@ -31,4 +31,4 @@ pub use section::{
     Buckets, Challenge, Page, PageRequest, PingReq, Refusal, Refused, Rumour, Rumours, Section,
 };
 
-pub(crate) use crate::bytes::fixed;
+pub use crate::bytes::fixed;

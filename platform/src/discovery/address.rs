@@ -5,6 +5,8 @@ use core::net::{IpAddr, SocketAddr};
 
 use midge::Address;
 
+use crate::sys::text::parse_as;
+
 /// The UDP port when none is given.
 pub const DEFAULT_PORT: u16 = 6434;
 
@@ -92,11 +94,11 @@ pub fn parse_target(text: &str, default_port: u16) -> Result<Target<'_>, Address
     if text.contains('%') {
         return Err(AddressError::Scope);
     }
-    let (host, port) = match text.rsplit_once(':') {
-        Some((host, port)) if host.ends_with(']') || !host.contains(':') => (
-            host,
-            port.parse().ok().filter(|_| !port.starts_with('+')).ok_or(AddressError::Syntax)?,
-        ),
+    let colon = text.bytes().rposition(|byte| byte == b':');
+    let (host, port) = match colon.map(|at| (&text[..at], &text[at + 1..])) {
+        Some((host, port)) if host.ends_with(']') || !host.contains(':') => {
+            (host, parse_as(port).ok_or(AddressError::Syntax)?)
+        }
         _ => (text, default_port),
     };
     if looks_like_name(host) {

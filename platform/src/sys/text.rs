@@ -37,6 +37,11 @@ pub(crate) fn parse_digits(text: &str, radix: u32) -> Option<u64> {
     u64::from_str_radix(text, radix).ok().filter(|_| !text.starts_with('+'))
 }
 
+/// Parses decimal digits into a narrower number.
+pub(crate) fn parse_as<T: TryFrom<u64>>(text: &str) -> Option<T> {
+    parse_number(text.as_bytes())?.try_into().ok()
+}
+
 /// Parses an id: sixteen hexadecimal digits.
 pub(crate) fn parse_id(text: &str) -> Option<u64> {
     parse_digits(text, 16).filter(|_| text.len() == 16)

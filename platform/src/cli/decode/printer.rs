@@ -134,6 +134,7 @@ enum Kind {
 }
 
 impl Group<'_> {
+    #[inline(never)]
     fn field(&mut self, name: &'static str, value: &(impl Serialize + ?Sized)) -> Result {
         self.printer.name = Some(name);
         value.serialize(&mut *self.printer)
@@ -147,6 +148,7 @@ impl Group<'_> {
         value.serialize(&mut *self.printer)
     }
 
+    #[inline(never)]
     fn close(self) -> Result {
         let printer = self.printer;
         match self.kind {

@@ -9,6 +9,7 @@ use nix::net::if_::if_nametoindex;
 use crate::discovery::address::{AddressError, is_link_local, parse_address, parse_ip};
 use crate::discovery::seeds::words;
 use crate::sys::lines::{each_line, next_word};
+use crate::sys::text::parse_as;
 
 /// The resolver uses at most this many nameservers.
 pub const SERVERS: usize = 3;
@@ -122,7 +123,7 @@ pub(crate) fn parse_server(text: &str) -> Result<SocketAddr, AddressError> {
     if let SocketAddr::V6(server) = &mut server
         && is_link_local(address)
     {
-        let number = if_nametoindex(interface).ok().or(interface.parse().ok());
+        let number = if_nametoindex(interface).ok().or(parse_as(interface));
         server.set_scope_id(number.ok_or(AddressError::Scope)?);
     }
     Ok(server)

@@ -153,7 +153,9 @@ impl<'a> Files<'a> {
         if fstat(self.file()?)?.st_size as usize >= FILE_BYTES {
             return Ok(());
         }
-        fill(self, &[0; SLOT_BYTES])
+        // A borrowed constant would be a kilobyte of zeros in the program.
+        let empty = [0; SLOT_BYTES];
+        fill(self, &empty)
     }
 
     /// Fails if the agent of this helper has ended. A helper can run longer than its agent, and must not write to the

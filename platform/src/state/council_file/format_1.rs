@@ -24,7 +24,7 @@ pub(super) fn decode(slot: &Slot, bytes: &[u8]) -> Option<Record> {
     // What follows the constants has no meaning any more.
     let mut state = State { version, configuration, constants: reader.constants()? };
     // A member without a vote has no version, only the term of its last leader.
-    let is_member = version == Version::ZERO && state.configuration == Configuration::EMPTY;
+    let is_member = version == Version::ZERO && state.configuration.is_empty();
     let generation = if is_member { term } else { version.term }.token() >> GENERATION_SHIFT;
     let recoveries = generation as u32;
     if is_member && id != 0 && state.constants == Constants::NONE {
@@ -66,9 +66,7 @@ impl Reader<'_> {
     }
 
     fn varint(&mut self) -> Option<u64> {
-        let (number, rest) = postcard::take_from_bytes(self.0).ok()?;
-        self.0 = rest;
-        Some(number)
+        midge::wire::take(&mut self.0)
     }
 
     fn term(&mut self) -> Option<Term> {

@@ -24,7 +24,7 @@ const RANDOM_BITS: u32 = 24;
 /// The version of a [`Choice`]. A later choice has a greater one. The upper bits are a number that rises with each
 /// choice. The lower bits are random, so that two operators who choose at the same time get different versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Version(#[serde(with = "postcard::fixint::le")] pub(super) u64);
+pub struct Version(#[serde(with = "midge::wire::fixed")] pub(super) u64);
 
 impl Version {
     /// The version before the first choice.
