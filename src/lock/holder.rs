@@ -75,6 +75,7 @@ impl Held {
 
 /// All locks that a node holds or waits for. There is room for `M` requests.
 #[derive(Debug)]
+#[repr(C)]
 pub struct Holder<const M: usize> {
     rules: Rules,
     /// A random number that changes when the node starts, and after a disruption (rule 8). An answer from a leader
@@ -522,6 +523,7 @@ const NEWEST: usize = 2;
 /// Most of many requests just wait or hold their locks. The list remembers how many of the oldest are *quiet*, and until
 /// when: they have no event, nothing to send, and no lease that ends. So they cost nothing while newer ones come and go.
 #[derive(Debug)]
+#[repr(C)]
 struct Requests<const M: usize> {
     quiet: usize,
     /// The earliest timeout of the quiet requests.

@@ -65,17 +65,18 @@ struct Replies {
 /// `N` is the greatest number of leases and waiting requests, at most 65,534. All bytes of [`EMPTY`](Self::EMPTY) are
 /// zero, so a static uses no memory until the first lock.
 #[derive(Debug)]
+#[repr(C)]
 pub struct Leader<const N: usize> {
     rules: Rules,
     leadership: Leadership,
     tokens: Tokens,
     inheritance: Inheritance,
-    replies: Vec<Replies, LOCK_REPLIES>,
     /// The overview of the locks that this node still has to send: the request for it, and the receiver.
     overview_owed: Option<(OverviewRequest, Address)>,
     /// Before this instant, the leader need not look for rows that have ended.
     next_end: Instant,
     table: Table<N>,
+    replies: Vec<Replies, LOCK_REPLIES>,
 }
 
 impl<const N: usize> Leader<N> {
@@ -98,7 +99,10 @@ impl<const N: usize> Leader<N> {
         // `*self = Self::EMPTY` would write to all the memory of the table, even if there are no locks.
         (self.rules, self.tokens) = (rules, Tokens::NONE);
         (self.overview_owed, self.next_end) = (None, Instant::ZERO);
-        self.replies.clear();
+        // Even the write of a zero makes a page resident.
+        if !self.replies.is_empty() {
+            self.replies.clear();
+        }
         self.table.set_key(key);
     }
 

@@ -14,13 +14,14 @@ use crate::wire::{Builder, PartSection, Token};
 /// The table has room for `L` leases and waiting requests. `L` should be the same on all nodes. The node itself can
 /// have `M` requests at the same time.
 #[derive(Debug)]
+#[repr(C)]
 pub struct Locks<const L: usize, const M: usize> {
     own: Address,
     /// The cluster id of the council that has granted the locks; 0 = none so far.
     cluster: u64,
+    overviews: Overviews,
     holder: Holder<M>,
     leader: Leader<L>,
-    overviews: Overviews,
 }
 
 impl<const L: usize, const M: usize> Locks<L, M> {

@@ -18,6 +18,7 @@ use crate::siphash::{last_word, siphash_1_3};
 use crate::time::{Duration, Instant};
 
 #[derive(Debug)]
+#[repr(C)]
 pub(super) struct Table<const N: usize> {
     /// The key of the hash. It is random, so that no program can choose names that collide.
     key: (u64, u64),

@@ -45,6 +45,7 @@ pub(super) enum Phase {
 /// Firmware that needs only membership can use this type instead of [`Node`](crate::Node). Its methods for membership
 /// work like those of `Node`.
 #[derive(Debug)]
+#[repr(C)]
 pub struct Swim<const N: usize> {
     /// The time of the current call.
     pub(super) now: Instant,
@@ -240,7 +241,7 @@ impl<const N: usize> Swim<N> {
         self.table.row_mut(slot)
     }
 
-    #[inline]
+    #[inline(never)]
     pub(super) fn find(&self, address: &Address) -> Option<Slot> {
         self.table.find(address)
     }

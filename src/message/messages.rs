@@ -21,12 +21,13 @@ use crate::wire::{Builder, PartSection};
 ///
 /// All bytes of [`EMPTY`](Self::EMPTY) are zero, so a `static` takes up no physical memory before the first message.
 #[derive(Debug)]
+#[repr(C)]
 pub struct Messages<const P: usize, const M: usize, const C: usize> {
     own: Address,
-    sender: Sender<M, C>,
-    receiver: Receiver<P>,
     /// Replies that acknowledge a chunk or accept a connection. The answers to requests are in `receiver`.
     replies: Vec<(Address, Section<'static>), MESSAGE_REPLIES>,
+    sender: Sender<M, C>,
+    receiver: Receiver<P>,
 }
 
 impl<const P: usize, const M: usize, const C: usize> Messages<P, M, C> {

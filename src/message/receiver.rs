@@ -118,6 +118,7 @@ impl Connection {
 
 /// An answer on its way.
 #[derive(Debug)]
+#[repr(C)]
 struct Departure {
     request: RequestId,
     content: Content,
@@ -162,6 +163,7 @@ impl About {
 
 /// Takes requests, and sends their answers. `P` is the greatest number of connections.
 #[derive(Debug)]
+#[repr(C)]
 pub(super) struct Receiver<const P: usize> {
     pub(super) rules: Rules,
     /// For each kind of request, whether this node accepts it.
@@ -170,9 +172,9 @@ pub(super) struct Receiver<const P: usize> {
     busy: [bool; 3],
     /// [`ConnectionId::receiver`] of the newest connection.
     last_part: u32,
+    about: [About; TRANSFERS],
     connections: Vec<Connection, P>,
     requests: [Arrival; TRANSFERS],
-    about: [About; TRANSFERS],
     answers: [Departure; TRANSFERS],
 }
 

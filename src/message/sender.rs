@@ -42,6 +42,7 @@ const GREATEST_LOAD: usize = CHUNKS_UNDER_WAY as usize * CHUNK_BYTES;
 const LOAD_AT_A_TIME: usize = TRANSFERS * GREATEST_LOAD;
 
 #[derive(Debug)]
+#[repr(C)]
 struct Body {
     len: usize,
     bytes: [u8; MESSAGE_BYTES],
@@ -78,6 +79,7 @@ impl Contact {
 /// Sends the requests of this node, and receives the answers. A *call* sends one message to one or more receivers, with
 /// a [`Request`] for each of them. There is room for `C` calls, and for `M` requests in all.
 #[derive(Debug)]
+#[repr(C)]
 pub(super) struct Sender<const M: usize, const C: usize> {
     pub(super) rules: Rules,
     /// [`ConnectionId::sender`] of all connections through which this node sends.

@@ -157,6 +157,7 @@ impl Transmission {
 
 /// A place in which the receiver collects the chunks of one message.
 #[derive(Debug)]
+#[repr(C)]
 pub(super) struct Arrival {
     pub(super) from: Address,
     /// The id of a request. The arriving message is this request or its answer. [`Id::NONE`] = the place is free.

@@ -46,15 +46,16 @@ use crate::wire::{Token, kind};
 /// [`poll_event`]: Self::poll_event
 /// [`poll_timeout`]: Self::poll_timeout
 #[derive(Debug)]
+#[repr(C)]
 pub struct Node<const N: usize> {
     /// The time of the last call that had one.
     now: Instant,
     clock: Clock,
-    council: Council,
     reports: Reports,
     key_notices: KeyNotices,
     /// How many sections for the council were malformed.
     refused_sections: u32,
+    council: Council,
     swim: Swim<N>,
 }
 
@@ -231,8 +232,7 @@ impl<const N: usize> Node<N> {
         now: Instant,
         input: impl FnOnce(&mut Council, &mut Swim<N>, &Now) -> T,
     ) -> T {
-        let clocks = self.clocks(now);
-        self.council.set_unix_secs(self.clock.unix_secs(&clocks));
+        let clocks = self.set_clocks_of_council(now);
         let result = input(&mut self.council, &mut self.swim, &clocks);
         self.run_council(now);
         result
@@ -241,10 +241,16 @@ impl<const N: usize> Node<N> {
     fn run_council(&mut self, now: Instant) {
         self.now = now;
         if self.id().is_some() {
-            let clocks = self.clocks(now);
-            self.council.set_unix_secs(self.clock.unix_secs(&clocks));
+            let clocks = self.set_clocks_of_council(now);
             self.council.run(&mut self.swim, &clocks);
         }
+    }
+
+    /// Tells the council the wall clock, and returns the other two.
+    fn set_clocks_of_council(&mut self, now: Instant) -> Now {
+        let clocks = self.clocks(now);
+        self.council.set_unix_secs(self.clock.unix_secs(&clocks));
+        clocks
     }
 
     /// Handles one datagram. Returns it if it comes from a member, and has sections for other parts than membership.

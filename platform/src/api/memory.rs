@@ -9,10 +9,14 @@ use crate::runtime::{CAPACITY, Tables};
 use crate::sys::os;
 
 /// The size is several megabytes, but pages that the agent never uses take no memory.
+///
+/// So each struct in here that has a large array is `#[repr(C)]`, with its small fields first, and then the array that
+/// is used most. In the compiler's order, each small field between two arrays would take a page of its own.
+#[repr(C)]
 pub(crate) struct Memory {
+    pub(crate) buffers: Buffers,
     pub(crate) node: Node<CAPACITY>,
     pub(crate) tables: Tables,
-    pub(crate) buffers: Buffers,
     /// What the programs of options such as `--join-cmd` have printed.
     pub(crate) outputs: Outputs,
 }

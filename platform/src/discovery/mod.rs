@@ -26,7 +26,7 @@ use join_file::JoinFile;
 pub(crate) use own_address::NoAddress;
 use own_address::OwnAddress;
 use pace::{Need, Pace};
-use seeds::{Seeds, Source};
+use seeds::{Entry, Seeds, Source};
 
 /// How long the start waits for a name to resolve, and for the machine to get the address of the node's vote.
 const NAME_WAIT: Duration = Duration::from_secs(5);
@@ -63,6 +63,7 @@ pub(crate) struct Settings<'s> {
 }
 
 /// The tables and buffers of a [`Discovery`].
+#[repr(C)]
 pub(crate) struct Memory {
     pub(crate) seeds: Seeds,
     resolver: Resolver,
@@ -421,20 +422,15 @@ impl<'s> Discovery<'s> {
     /// So of several addresses of a name, the one that a live member advertises counts.
     pub(crate) fn founders<const N: usize>(&self, node: &Node<N>) -> Option<Vec<Address, VOTERS>> {
         let own = self.own.address();
+        let address = |entry: &Entry| if self.own.is_at(entry) { own } else { entry.address };
+        let rank = |entry: &&Entry| {
+            let it = address(entry);
+            [it == own, node.member(it).is_some_and(|it| it.is_live()), it.is_v4() == own.is_v4()]
+        };
         let mut addresses = Vec::new();
         for founder in self.settings.founders {
-            let found = self
-                .seeds
-                .entries_of(*founder)
-                .map(|it| if self.own.is_at(it) { own } else { it.address });
-            let rank = |it: &Address| {
-                (
-                    *it == own,
-                    node.member(*it).is_some_and(|it| it.is_live()),
-                    it.is_v4() == own.is_v4(),
-                )
-            };
-            addresses.push(found.max_by_key(rank)?).ok()?;
+            let best = self.seeds.entries_of(*founder).max_by_key(rank)?;
+            addresses.push(address(best)).ok()?;
         }
         Some(addresses)
     }

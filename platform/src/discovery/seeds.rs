@@ -88,13 +88,14 @@ impl Name {
 
 /// The lists of all sources.
 #[derive(Debug)]
+#[repr(C)]
 pub struct Seeds {
-    entries: Vec<Entry, ADDRESSES>,
-    names: Vec<Name, NAMES>,
     last_number: u32,
     /// A bit for each source whose first list is still to come.
     awaited: u8,
     changed: bool,
+    entries: Vec<Entry, ADDRESSES>,
+    names: Vec<Name, NAMES>,
 }
 
 impl Seeds {

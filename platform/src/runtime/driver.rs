@@ -203,6 +203,7 @@ impl<'s> Driver<'s> {
     ///
     /// # Errors
     /// The loop cannot go on.
+    #[inline(never)]
     pub(crate) fn run(&mut self, door: &mut impl Door) -> Result<(), StartError> {
         let mut events = Events::new();
         let mut incoming: Buffer = [0; _];
@@ -295,6 +296,7 @@ impl<'s> Driver<'s> {
         Some((locks, messages))
     }
 
+    #[inline(never)]
     fn handle_signals(&mut self, door: &mut impl Door) {
         while let Some(request) = self.signals.as_ref().and_then(Signals::next) {
             let is_interrupt = request == Request::Interrupt;

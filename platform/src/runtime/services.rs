@@ -23,6 +23,7 @@ use crate::sys::socket::SocketPath;
 use crate::sys::text::Quoted;
 
 /// The large parts of the services. Pages that are never used take no memory.
+#[repr(C)]
 pub(crate) struct Tables {
     pub(crate) discovery: discovery::Memory,
     pub(crate) locks: Locks,

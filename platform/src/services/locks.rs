@@ -157,10 +157,8 @@ impl Client {
 
 /// All locks of this agent's clients. While its node leads, also the table of all locks of the cluster.
 #[derive(Debug)]
+#[repr(C, align(4096))]
 pub(crate) struct Locks {
-    pub(crate) core: Core,
-    /// Searches begin at the end, where the new requests are. So requests that wait do not slow down a short one.
-    clients: Vec<Client, OWN>,
     last_request: u64,
     /// No lock expires before this instant.
     next_expiry: Instant,
@@ -168,9 +166,12 @@ pub(crate) struct Locks {
     /// A request has changed since the last [`run`](Self::run).
     has_changed: bool,
     pub(crate) stats: Stats,
-    reports: Deque<LockReport, REPORTS>,
     /// The second of the last grant or release, and how many there were in that second.
     reported_in: (u64, u32),
+    pub(crate) core: Core,
+    /// Searches begin at the end, where the new requests are. So requests that wait do not slow down a short one.
+    clients: Vec<Client, OWN>,
+    reports: Deque<LockReport, REPORTS>,
     /// The waiters whose requests have changed.
     changed: Vec<u16, WAITERS>,
 }
@@ -193,7 +194,10 @@ impl Locks {
     /// Forgets all locks, because the node starts at the address `own`. `entropy` has to be random.
     pub(crate) fn init(&mut self, own: Address, entropy: [u64; 3]) {
         self.core.init(own, entropy);
-        self.clients.clear();
+        // Even the write of a zero makes a page resident.
+        if !self.clients.is_empty() {
+            self.clients.clear();
+        }
     }
 
     /// Gives up all locks if the `count` of disruptions has changed. Call this after each reading of the clocks, before

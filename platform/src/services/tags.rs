@@ -75,7 +75,8 @@ pub struct Holds {
 
 #[derive(Clone, Copy, Debug)]
 struct Hold {
-    holders: u32,
+    /// Each holder is a connection, or the jobs of a program with the library.
+    holders: u16,
     /// The tag stays when its last holder has gone.
     is_lasting: bool,
 }

@@ -154,6 +154,9 @@ impl StateDir {
 
     /// Reads the helper's answer. If it is time, updates the list, and starts a helper that writes the file. `alone`
     /// means that this node reaches no other member. Returns whether the list has changed.
+    ///
+    /// This function is not inlined, so that the text is on the stack only while it runs.
+    #[inline(never)]
     pub(crate) fn run<const N: usize>(
         &mut self,
         now: Instant,

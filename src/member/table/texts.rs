@@ -18,6 +18,7 @@ const _: () = assert!(TAGS_BYTES <= TAGS_MASK as usize && NAME_BYTES < 1 << (16 
 /// The store of all texts. `Row::text` is the position at which the text of a row begins, right after its [`Head`];
 /// 0 = the row has no text.
 #[derive(Debug)]
+#[repr(C)]
 pub(super) struct Texts<const N: usize> {
     /// The end of the last text.
     used: u32,

@@ -32,10 +32,11 @@ const STEP: Duration = Duration::from_millis(5);
 /// A round of the loop reads at most this many messages for a lookup.
 const BATCH: usize = 32;
 
+#[repr(C)]
 pub(super) struct Resolver {
-    lookups: Vec<Lookup, LOOKUPS>,
     next_start: Instant,
     config: Config,
+    lookups: Vec<Lookup, LOOKUPS>,
     /// Room for a file, or for the longest answer over TCP.
     buffer: [u8; LENGTH_BYTES + 65_535],
 }
@@ -98,6 +99,10 @@ impl Resolver {
         poll: &Poll,
         token: Token,
     ) -> Instant {
+        // `retain_mut` writes even to an empty list, which makes its page resident.
+        if self.lookups.is_empty() && !self.has_backlog(seeds) {
+            return Instant::FAR_FUTURE;
+        }
         if now >= self.next_start
             && !self.lookups.is_full()
             && let Some(name) = self.next_name(seeds)

@@ -27,12 +27,13 @@ pub(crate) const KEPT: usize = 256;
 
 /// The last [`KEPT`] events.
 #[derive(Debug)]
+#[repr(C, align(4096))]
 pub(crate) struct Events {
     life: u32,
     last: u64,
-    records: [EventRecord; KEPT],
     /// The newest event about the leader, for `--on-leader`. Its `seq` is 0 if there was none.
     leader: EventRecord,
+    records: [EventRecord; KEPT],
     /// For each event, the tags that do not fit into [`Snapshot::tags`]. Most of this array is never written, so the
     /// system provides no memory for that part.
     more_tags: [heapless::String<TAGS_BYTES>; KEPT],

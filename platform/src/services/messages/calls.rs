@@ -75,14 +75,15 @@ struct Unread {
 }
 
 #[derive(Debug)]
+#[repr(C)]
 pub(super) struct Calls {
     last_number: u32,
+    /// Since when an outcome in the core has waited for room here; zero if none waits.
+    full_since: Instant,
     calls: Vec<Call, CALLS>,
     unread: Vec<Unread, OUTCOMES>,
     /// The first [`CALLS`] places are for the answers of the leader, one for each request.
     answers: Bodies<{ CALLS + BROADCAST_ANSWERS }>,
-    /// Since when an outcome in the core has waited for room here; zero if none waits.
-    full_since: Instant,
 }
 
 impl Calls {

@@ -67,13 +67,14 @@ pub(crate) struct Stats {
 
 /// All messages of this agent's clients.
 #[derive(Debug)]
+#[repr(C, align(4096))]
 pub(crate) struct Messages {
-    pub(crate) core: Core,
-    calls: Calls,
-    inbox: Inbox,
     /// The number of disruptions at the last call of [`follow_disruptions`](Self::follow_disruptions).
     disruptions: u32,
     pub(crate) stats: Stats,
+    calls: Calls,
+    inbox: Inbox,
+    pub(crate) core: Core,
 }
 
 impl Messages {
