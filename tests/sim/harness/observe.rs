@@ -7,7 +7,6 @@
 use std::fmt::Write;
 
 use midge::limits::VOTERS;
-use midge::limits::VOTERS;
 use midge::rng::mix;
 use midge::{Address, Change, Event, Incarnation, State};
 
