@@ -54,8 +54,7 @@ pub(super) static COMMANDS: [Command; 26] = [
         ),
         options: &[
             group(&[
-                option!("quiet", "print only addresses; without --state, of live members")
-                    .letter(b'q'),
+                option!("quiet", "print only addresses; without --state, of live members"),
                 option!("state S,...", "only members that are alive, suspect, failed or left"),
                 TAG,
             ]),
@@ -108,11 +107,7 @@ pub(super) static COMMANDS: [Command; 26] = [
              example: midge lead --wait 0 --quiet -- ./nightly-report"
         ),
         options: &[
-            group(&[
-                WAIT,
-                option!("quiet", "do not say that another node leads").letter(b'q'),
-                START_DELAY,
-            ]),
+            group(&[WAIT, option!("quiet", "do not say that another node leads"), START_DELAY]),
             ASK,
         ],
         operands: Operands::ZERO.and_program(),

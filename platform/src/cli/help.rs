@@ -60,7 +60,7 @@ pub(super) fn print(command: &Command, topic: Option<Page>) -> Result<(), Failur
 
 /// The length of an option's head, such as `  -q, --quiet` or `  --name VALUE`.
 fn head_len(option: &Opt) -> usize {
-    option.head().len() + if option.letter.is_some() { 8 } else { 4 }
+    option.head().len() + if option.letter().is_some() { 8 } else { 4 }
 }
 
 struct Screen(Vec<u8>);
@@ -103,7 +103,7 @@ impl Screen {
 
     fn option(&mut self, option: &Opt, column: usize) {
         self.push("  ");
-        if let Some(letter) = option.letter {
+        if let Some(letter) = option.letter() {
             self.0.extend_from_slice(&[b'-', letter, b',', b' ']);
         }
         self.push("--");

@@ -137,7 +137,7 @@ impl Options {
                 [b'-', letters @ ..] if !letters.is_empty() => {
                     for letter in letters {
                         self.add(
-                            find(&|option| option.letter == Some(*letter)).ok_or_else(unknown)?,
+                            find(&|option| option.letter() == Some(*letter)).ok_or_else(unknown)?,
                             ON,
                         );
                     }
@@ -316,7 +316,7 @@ mod tests {
                 option!("period MS", ""),
                 option!("exec CMD", ""),
                 option!("json", ""),
-                option!("quiet", "").letter(b'q'),
+                option!("quiet", ""),
             ],
             topic: None,
         }],

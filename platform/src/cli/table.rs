@@ -29,7 +29,6 @@ macro_rules! option {
     ($head:literal, $help:literal $(,)?) => {
         $crate::cli::table::Opt {
             texts: $crate::cli::table::Texts(concat!($head, "\t", $help)),
-            letter: None,
             set: None,
         }
     };
@@ -49,7 +48,6 @@ pub(super) use {option, page};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Opt {
     pub(super) texts: Texts,
-    pub(super) letter: Option<u8>,
     /// Stores the value in the settings of the agent. Without it, the command reads the value itself.
     pub(super) set: Option<Set>,
 }
@@ -57,8 +55,13 @@ pub(crate) struct Opt {
 type Set = fn(&mut Settings, &mut Seeds, &'static str) -> Result<(), Wrong>;
 
 impl Opt {
-    pub(super) const fn letter(self, letter: u8) -> Self {
-        Self { letter: Some(letter), ..self }
+    /// The short form, which means the same in all commands.
+    pub(super) fn letter(&self) -> Option<u8> {
+        match self.head() {
+            "help" => Some(b'h'),
+            "quiet" => Some(b'q'),
+            _ => None,
+        }
     }
 
     pub(super) const fn set(self, set: Set) -> Self {
@@ -103,7 +106,7 @@ impl Opt {
 }
 
 /// Every command has this option. No environment variable can set it.
-pub(super) const HELP: Opt = option!("help", "show this help").letter(b'h');
+pub(super) const HELP: Opt = option!("help", "show this help");
 
 /// Options that the help explains together.
 #[derive(Clone, Copy, Debug)]

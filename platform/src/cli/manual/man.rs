@@ -44,7 +44,7 @@ fn about_command(out: &mut String, command: &Command) {
 
 fn about_option(out: &mut String, option: &Opt) {
     let letter =
-        option.letter.map(char::from).map_or(String::new(), |letter| format!("\\-{letter}, "));
+        option.letter().map(char::from).map_or(String::new(), |letter| format!("\\-{letter}, "));
     let long = escaped(&format!("--{}", option.name()));
     let value = if option.takes_value() { format!(" {}", option.value()) } else { String::new() };
     let (value, help) = (escaped(&value), escaped(option.help()));

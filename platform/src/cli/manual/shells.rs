@@ -87,7 +87,7 @@ pub fn zsh() -> String {
             };
             let long = format!("--{}{equals}[{text}]{value}", option.name());
             let _ = write!(out, " \\\n        {}", quoted(&long));
-            if let Some(letter) = option.letter.map(char::from) {
+            if let Some(letter) = option.letter().map(char::from) {
                 let _ = write!(out, " \\\n        {}", quoted(&format!("-{letter}[{text}]")));
             }
         }
@@ -136,7 +136,7 @@ pub fn fish() -> String {
         let name = command.name();
         let begin = format!("complete -c midge -n '__fish_seen_subcommand_from {name}'");
         for option in options(command) {
-            let letter = option.letter.map(char::from);
+            let letter = option.letter().map(char::from);
             let letter = letter.map_or(String::new(), |letter| format!(" -s {letter}"));
             let value = match (option.takes_value(), Values::of(option.value())) {
                 (false, _) => String::new(),
