@@ -241,7 +241,7 @@ impl<const N: usize> Swim<N> {
         self.table.row_mut(slot)
     }
 
-    #[inline(never)]
+    #[inline]
     pub(super) fn find(&self, address: &Address) -> Option<Slot> {
         self.table.find(address)
     }

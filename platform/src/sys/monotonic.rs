@@ -35,7 +35,6 @@ static SLEEP: Sleep = Sleep::new();
 
 /// The time on this clock, sleep included. Only the difference between two times has a meaning.
 #[must_use]
-#[inline(never)]
 pub fn now() -> Instant {
     now_and_slept().0
 }
