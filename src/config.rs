@@ -3,10 +3,10 @@
 use core::fmt;
 
 use crate::address::Address;
-use crate::council::Record;
 use crate::limits::{EPOCH_END, MEMBERS_MAX, PROTOCOLS};
 use crate::names;
 pub use crate::names::{are_tags, tag};
+use crate::record::Record;
 use crate::wire::PROTOCOL;
 pub use crate::wire::{short_name, shortened};
 use crate::words::line;

@@ -1,8 +1,8 @@
 //! Events: what has changed, for the application.
 
 use crate::address::Address;
-use crate::council::Term;
-use crate::member::{Incarnation, State};
+use crate::incarnation::{Incarnation, State};
+use crate::record::term::Term;
 
 /// How a member has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -104,6 +104,7 @@ mod member;
 pub mod message;
 mod names;
 pub mod node;
+mod record;
 mod reject;
 #[doc(hidden)]
 pub mod rng;

@@ -7,15 +7,15 @@
 use heapless::Vec;
 use serde::{Deserialize, Serialize};
 
-use super::configuration::Voter;
 use super::kernel::{Kernel, Role};
 use super::lease::Now;
-use super::record::State;
-use super::term::{CouncilId, NOBODY, Term, Version};
 use crate::address::Address;
 use crate::limits::{COUNCIL_REPLIES, GOSSIP_FANOUT, GOSSIP_TICKS_PER_PERIOD};
 use crate::member::State::Suspect;
 use crate::member::Swim;
+use crate::record::State;
+use crate::record::configuration::Voter;
+use crate::record::term::{CouncilId, NOBODY, Term, Version};
 use crate::time::{Duration, Instant};
 
 /// A node that has had no leader for so long joins any council that has one.

@@ -2,15 +2,15 @@
 //! the driver only makes the calls.
 
 use super::SILENCE;
-use super::constants::{CLAIM_LEASE_MS, Constants};
 use super::entry::{Entry, EntryError, EntryState, EntryText};
 use super::founding::unfitness;
 use super::kernel::Kernel;
 use super::lease::Now;
 use super::members::may_vote;
 use super::rules::Rule;
-use super::term::{CouncilId, Term};
 use crate::member::Swim;
+use crate::record::constants::{CLAIM_LEASE_MS, Constants};
+use crate::record::term::{CouncilId, Term};
 use crate::time::{Duration, Instant};
 
 /// The time that news of a leader needs to arrive: after this node has started, or after a takeover.

@@ -15,8 +15,8 @@ use core::fmt::{self, Write};
 
 use heapless::String;
 
-use super::constants::Constants;
-use super::term::{CouncilId, Term};
+use crate::record::constants::Constants;
+use crate::record::term::{CouncilId, Term};
 
 /// The longest entry, in bytes.
 pub const ENTRY_BYTES: usize = 96;

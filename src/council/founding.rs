@@ -5,16 +5,16 @@ use core::fmt;
 use heapless::Vec;
 use serde::{Deserialize, Serialize};
 
-use super::configuration::Voter;
-use super::constants::Constants;
 use super::kernel::Kernel;
 use super::lease::Now;
 use super::members::may_vote;
 use super::message::Mood;
-use super::term::NOBODY;
 use crate::address::Address;
 use crate::limits::VOTERS;
 use crate::member::{Member, Swim};
+use crate::record::configuration::Voter;
+use crate::record::constants::Constants;
+use crate::record::term::NOBODY;
 use crate::rng::mix;
 use crate::time::{Duration, Instant};
 

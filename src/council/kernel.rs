@@ -7,15 +7,15 @@ use heapless::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::SILENCE;
-use super::configuration::{Configuration, Voter, Voters, contains, is_majority};
-use super::constants::Constants;
 use super::lease::{LeaseEnd, NO_TRUE_TIME, Now, Promise, later};
 use super::message::{Ack, Append, Beat, Body, Message, Mood, Report};
-use super::record::{Record, State};
 use super::rules::{Rule, Rules};
-use super::term::{CouncilId, NOBODY, Term, Version};
 use crate::address::Address;
 use crate::limits::{COUNCIL_REPLIES, GUESTS, VOTERS};
+use crate::record::configuration::{Configuration, Voter, Voters, contains, is_majority};
+use crate::record::constants::Constants;
+use crate::record::term::{CouncilId, NOBODY, Term, Version};
+use crate::record::{Record, State};
 use crate::time::{Duration, Instant, TimeWindow};
 
 /// Rule 3: a leader steps down if its newest version is not committed within this time.

@@ -1,10 +1,10 @@
 //! What the policy reads from membership.
 
-use super::configuration::Voter;
 use super::message::Standing;
 use crate::address::Address;
 use crate::member::{Member, State, Swim};
 use crate::names::tag;
+use crate::record::configuration::Voter;
 use crate::time::Duration;
 use crate::wire::crc_32c;
 

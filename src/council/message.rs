@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::constants::PROMISE_MS_MAX;
-use super::record::State;
-use super::term::{CouncilId, NOBODY, Term, Version};
+use crate::record::State;
+use crate::record::constants::PROMISE_MS_MAX;
+use crate::record::term::{CouncilId, NOBODY, Term, Version};
 use crate::time::Duration;
 pub use crate::wire::Mood;
 

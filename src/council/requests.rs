@@ -7,12 +7,12 @@ use heapless::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::announcement::Elected;
-use super::constants::{Changes, Constants, PROMISE_MS_MAX};
 use super::kernel::{ChangeError, Kernel, Round};
 use super::lease::Now;
-use super::term::{NOBODY, Term, Version};
 use crate::address::Address;
 use crate::limits::{OWN_REQUESTS, SERVED_REQUESTS};
+use crate::record::constants::{Changes, Constants, PROMISE_MS_MAX};
+use crate::record::term::{NOBODY, Term, Version};
 use crate::time::{Duration, Instant};
 use crate::wire::Token;
 

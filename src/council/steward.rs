@@ -4,16 +4,16 @@
 use heapless::Vec;
 
 use super::SILENCE;
-use super::configuration::{Voter, Voters, is_majority};
 use super::kernel::{Kernel, PEERS, Peer, Role};
 use super::lease::Now;
 use super::members::{JOB_TAG_DELAY, may_vote, standing, zone};
 use super::message::Mood;
-use super::term::NOBODY;
 use super::voters::{Candidate, Health, choose, count_in, odd, seat_for, size};
 use crate::address::Address;
 use crate::limits::VOTERS;
 use crate::member::{Member, State, Swim};
+use crate::record::configuration::{Voter, Voters, is_majority};
+use crate::record::term::NOBODY;
 use crate::time::{Duration, Instant};
 
 /// The time between two looks at the members: while a voter has to be replaced, and otherwise.

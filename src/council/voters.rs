@@ -2,9 +2,9 @@
 
 use heapless::Vec;
 
-use super::configuration::{Voter, Voters};
 use super::message::Standing;
 use crate::limits::VOTERS;
+use crate::record::configuration::{Voter, Voters};
 
 /// Clusters with more members than this have five voters by default.
 const LARGE: u32 = 60;

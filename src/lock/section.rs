@@ -77,20 +77,27 @@ impl<'a> Section<'a> {
                 *replies = Items::new(rest);
                 *lasts <= LEASE && replies.are_all(|reply| reply.answer.is_valid())
             }
-            Self::PageRequest(request) => Term::from_token(request.term.token()).is_some(),
+            Self::PageRequest(request) => rest.is_empty() && request.is_valid(),
             Self::Page { request, next, leases } => {
                 *leases = Items::new(rest);
                 let is_lease = |it: &Item<'_>| it.is_valid() && it.operation == Operation::Renew;
-                (*next == 0 || *next > request.first)
+                request.is_valid()
+                    && (*next == 0 || *next > request.first)
                     && leases.are_all(|it| it.holder.is_usable() && is_lease(&it.item))
             }
-            Self::OverviewRequest(_) => true,
+            Self::OverviewRequest(_) => rest.is_empty(),
             Self::Overview { request, next, locks } => {
                 *locks = Items::new(rest);
                 (*next == 0 || *next > request.first) && locks.are_all(|lock| is_lock(lock.name))
             }
         };
         is_valid.then_some(decoded)
+    }
+}
+
+impl PageRequest {
+    fn is_valid(&self) -> bool {
+        Term::from_token(self.term.token()).is_some()
     }
 }
 

@@ -17,9 +17,10 @@ use crate::sys::json;
 use crate::sys::lines::{items, trim};
 use crate::sys::os::{self, Reason};
 use crate::sys::text::{Excerpt, parse_id};
+use midge::council::PROMISE_MS_MAX;
 
 /// A voter may need 25 s and the longest promise to leave, and hooks take their time.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(200);
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(60_000 + PROMISE_MS_MAX as u64);
 
 /// For keys, the agent asks all members up to six times, and waits up to 46 s each time in the largest cluster.
 const KEYS_TIMEOUT: Duration = Duration::from_secs(300);
@@ -131,6 +132,10 @@ pub(super) fn status(options: &Options) -> Result<(), Failure> {
 }
 
 pub(super) fn leader(options: &Options) -> Result<(), Failure> {
+    // The API counts this in milliseconds, and other options in seconds.
+    if let Some(time) = options.last("for").filter(|it| !it.text.ends_with(char::is_alphabetic)) {
+        return Err(Failure::usage(format_args!("{time} needs a unit, as in 500ms or 2s")));
+    }
     let ms = options.time("for")?.map_or(0, |time| time.as_micros().div_ceil(1_000));
     let confirm = u64::from(options.has("confirm"));
     show_or_check(options, format_args!("GET /v1/leader?for={ms}&confirm={confirm}"), |answer| {

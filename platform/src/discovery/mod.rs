@@ -385,7 +385,7 @@ impl<'s> Discovery<'s> {
                 return is_long;
             }
         }
-        is_long && (now < self.answers_until || self.seeds.has_new_names())
+        is_long && now < self.answers_until
     }
 
     /// Makes the best addresses the seeds of the node, in their order: it contacts the first ones most often.
@@ -408,8 +408,9 @@ impl<'s> Discovery<'s> {
             // Only a node that leaves refuses.
             let _ = node.join(now, entry.address);
         }
-        // A list that has not come, or has not been asked to its end, may name any number of members.
-        let is_open = self.seeds.is_waiting() || self.is_searching;
+        // A list or a name whose answer has not come, or a list that has not been asked to its end, may lead to any
+        // number of members.
+        let is_open = self.seeds.is_waiting() || self.seeds.has_new_names() || self.is_searching;
         let unresolved = if is_open { u8::MAX } else { self.seeds.unresolved().count() as u8 };
         node.set_seeking(now, unresolved > 0);
         node.describe_seeds(

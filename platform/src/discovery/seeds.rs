@@ -393,12 +393,20 @@ impl Seeds {
         !is_link_local(host) && self.put(source, number, host.with_port(port)).is_ok()
     }
 
-    /// Ends a lookup with whether it has found all addresses, or with why it has found none. Only a lookup that has
-    /// found all removes the others.
-    pub(super) fn end_lookup(&mut self, now: Instant, number: u32, outcome: Result<bool, &str>) {
+    /// Ends a lookup with whether it has found all IPv4 and all IPv6 addresses, or with why it has found none. Only a
+    /// lookup that has found all of a family removes the others of that family.
+    pub(super) fn end_lookup(
+        &mut self,
+        now: Instant,
+        number: u32,
+        outcome: Result<[bool; 2], &str>,
+    ) {
         let Some(at) = self.names.iter().position(|name| name.number == number) else { return };
         let before = self.entries.len();
-        self.entries.retain(|it| !(outcome == Ok(true) && it.name == number && it.is_stale));
+        let [has_all_v4, has_all_v6] = outcome.unwrap_or_default();
+        let is_gone =
+            |it: &Entry| it.is_stale && if it.address.is_v4() { has_all_v4 } else { has_all_v6 };
+        self.entries.retain(|it| !(it.name == number && is_gone(it)));
         let name = &mut self.names[at];
         let (mut count, mut has_news) = (0, before != self.entries.len());
         for entry in self.entries.iter_mut().filter(|entry| entry.name == number) {
@@ -475,7 +483,7 @@ mod tests {
             .iter()
             .for_each(|last| assert!(seeds.add_found(name, Address::v4([10, 0, 0, *last], 0))));
         assert_eq!(best(seeds), before, "nothing counts before the end");
-        seeds.end_lookup(Instant::ZERO, name, outcome);
+        seeds.end_lookup(Instant::ZERO, name, outcome.map(|is_whole| [is_whole; 2]));
     }
 
     #[test]

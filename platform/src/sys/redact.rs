@@ -1,5 +1,5 @@
 //! Keeps keys out of messages. A user may give a key in the place of any value, and errors repeat values. So every line
-//! of the log, and every error of a request, a command or a start, passes through here.
+//! of the log, and every error of a command or a start, passes through here.
 
 /// What stands in the place of a key.
 const MARK: &[u8] = b"[hidden: looks like a key]";

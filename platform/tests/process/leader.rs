@@ -6,7 +6,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::electing::{Council, LONG_LEASE, voter};
-use crate::harness::{Agent, Directory, Options, eventually};
+use crate::harness::{Agent, Directory, eventually};
 
 const DURABLE: &[&str] = &["--state-dir=STATE"];
 

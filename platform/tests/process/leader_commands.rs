@@ -25,6 +25,7 @@ fn only_the_leader_passes_the_check() {
     let leader = &council.agents[council.leader_after(0).agent];
     // No leader promises to lead for longer than its lease.
     assert_eq!(leader.client(&["leader", "--check", "--for", "60s"]).status.code(), Some(3));
+    assert_eq!(leader.client(&["leader", "--check", "--for", "500"]).status.code(), Some(2));
 }
 
 /// If the leader answers `yes` to `for=3000`, the client has a *client lease*: no other node leads for 3 s, even after

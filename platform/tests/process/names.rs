@@ -139,6 +139,39 @@ fn name_may_resolve_to_the_address_of_the_agent() {
 }
 
 #[test]
+fn seeds_follow_their_name_if_only_the_queries_for_ipv4_are_answered() {
+    let first = Agent::start(&at(v4(1), 0));
+    let second = Agent::start(&at(v4(2), first.port()));
+    let nameserver = Nameserver::start(Manner::Honest, &[v4(1)]);
+    let joiner = Agent::start(&by_name(at(v4(3), 0), first.port(), &nameserver));
+    wait_for_seeds(&joiner, &[&first]);
+    nameserver.set(Manner::HalfDeaf, &[v4(2)]);
+    joiner.signal(Signal::SIGHUP);
+    wait_for_seeds(&joiner, &[&second]);
+}
+
+#[test]
+fn nameserver_that_answers_one_of_two_queries_does_not_count_as_silent() {
+    let nameserver = Nameserver::start(Manner::HalfDeaf, &[]);
+    let agent = Agent::start(&by_name(at(v4(3), 0), 1, &nameserver));
+    agent.wait_for_log(&["name=seeds.midge.test. ", "report a failure"]);
+}
+
+/// The name may have more addresses than all other seeds together, and they may have a council.
+#[test]
+fn founder_waits_for_the_first_lookup_of_a_name() {
+    let others = [1, 2].map(|last| Agent::start(&at(v4(last), 0)));
+    let nameserver = Nameserver::start(Manner::Silent, &[]);
+    let mut founder = by_name(voter(&[]), 1, &nameserver);
+    founder.join.extend(others.iter().map(|it| it.addr().to_string()));
+    founder.more.extend(["--bootstrap".into(), "--state-dir=STATE".into()]);
+    let council = Council::start(vec![founder]);
+    council.agents[0].wait_for_log(&["event=leader "]);
+    let log = council.agents[0].log();
+    assert!(log.split("event=leader ").next().unwrap().contains("does not resolve"), "{log}");
+}
+
+#[test]
 fn true_addresses_of_a_faulty_nameserver_become_seeds() {
     let seed = Agent::start(&at(v4(1), 0));
     for (manner, addresses) in [

@@ -137,7 +137,7 @@ impl Resolver {
         let mut has_found = false;
         config::find_host(hosts, &host, &mut |found| has_found |= seeds.add_found(number, found));
         if has_found {
-            return seeds.end_lookup(now, number, Ok(true));
+            return seeds.end_lookup(now, number, Ok([true; 2]));
         }
         let system = uname().ok();
         let machine = system.as_ref().and_then(|system| system.nodename().to_str());
@@ -157,9 +157,9 @@ impl Lookup {
         config: &Config,
         buffer: &mut [u8],
         poll: (&Poll, Token),
-    ) -> Option<Result<bool, &'static str>> {
+    ) -> Option<Result<[bool; 2], &'static str>> {
         let Some(host) = seeds.name(self.name).map(|name| name.host.clone()) else {
-            return Some(Ok(false));
+            return Some(Ok([false; 2]));
         };
         while let Some(domain) = config.domain(&host, self.domain) {
             self.is_tcp |= config.only_tcp;
@@ -172,11 +172,17 @@ impl Lookup {
             if answer == Err(Errno::EAGAIN) && is_early {
                 return None;
             }
-            self.exchange = None;
+            let answers = self.exchange.take().map(|it| it.answers).unwrap_or_default();
+            // A nameserver that answers one of the two queries is there.
+            let answer = answer.or_else(|error| {
+                answers.iter().any(Option::is_some).ok_or(error).map(|()| Answer::Failure)
+            });
             let was_tcp = core::mem::take(&mut self.is_tcp);
             match answer {
                 Ok(Answer::Truncated) if !was_tcp => self.is_tcp = true,
-                _ if self.has_found => return Some(Ok(answer == Ok(Answer::Complete))),
+                _ if self.has_found => {
+                    return Some(Ok(answers.map(|it| it == Some(Answer::Complete))));
+                }
                 Ok(Answer::Complete) => (self.domain, self.failures) = (self.domain + 1, 0),
                 _ if self.failures + 1 < config.attempts * config.servers.len() => {
                     (self.server, self.failures) = (self.server + 1, self.failures + 1);

@@ -23,8 +23,7 @@ pub(crate) const ANSWER_TIMEOUT: Duration = Duration::from_secs(40);
 /// The pause before the next attempt to send a [`Reaction`], if the core is busy with other answers.
 const RETRY: Duration = Duration::from_millis(10);
 
-/// Request numbers have 48 bits. The HTTP server stores such a number in a `u64`, together with a position in the
-/// message, which takes 16 bits. Numbers of 48 bits are also exact in JSON.
+/// Request numbers have 48 bits, so that they are exact in JSON.
 const NUMBER_MASK: u64 = (1 << 48) - 1;
 
 /// What a program does with a request.

@@ -75,7 +75,7 @@ impl Configuration {
     }
 
     /// Whether each voter has an id and an address, and occurs once in its set.
-    pub(super) fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         let is_valid = |set: &Voters| {
             set.iter().enumerate().all(|(at, it)| {
                 it.id != NOBODY && it.address.is_usable() && !contains(&set[..at], it.id)
@@ -85,11 +85,11 @@ impl Configuration {
     }
 }
 
-pub(super) fn contains(set: &[Voter], id: u64) -> bool {
+pub(crate) fn contains(set: &[Voter], id: u64) -> bool {
     set.iter().any(|voter| voter.id == id)
 }
 
-pub(super) fn is_majority(set: &[Voter], agrees: &dyn Fn(&Voter) -> bool) -> bool {
+pub(crate) fn is_majority(set: &[Voter], agrees: &dyn Fn(&Voter) -> bool) -> bool {
     2 * set.iter().filter(|voter| agrees(voter)).count() > set.len()
 }
 

@@ -1,10 +1,14 @@
 //! What the voters agree on, and what a node keeps on its disk.
 
-use serde::{Deserialize, Serialize};
+pub(crate) mod configuration;
+pub(crate) mod constants;
+pub(crate) mod term;
 
-use super::configuration::Configuration;
-use super::constants::Constants;
-use super::term::{CouncilId, NOBODY, Term, Version};
+use configuration::Configuration;
+use constants::Constants;
+use serde::{Deserialize, Serialize};
+use term::{CouncilId, NOBODY, Term, Version};
+
 use crate::wire::{Builder, decode};
 
 /// One version of the replicated state. Each change replaces all of it.
@@ -27,7 +31,7 @@ impl State {
     };
 
     /// Whether a council can have this state.
-    pub(super) fn is_valid(&self) -> bool {
+    pub(crate) fn is_valid(&self) -> bool {
         self.version.is_valid()
             && !self.configuration.old.is_empty()
             && self.configuration.is_valid()
@@ -116,7 +120,7 @@ impl Record {
 mod tests {
     use super::*;
     use crate::address::Address;
-    use crate::council::{Voter, Voters};
+    use crate::record::configuration::{Voter, Voters};
 
     #[test]
     fn record_keeps_the_bytes_of_format_2() {

@@ -34,7 +34,7 @@ impl CouncilId {
     }
 
     /// The recoveries of a council that replaces this one.
-    pub(super) const fn next_recoveries(self) -> u32 {
+    pub(crate) const fn next_recoveries(self) -> u32 {
         self.recoveries.saturating_add(self.is_some() as u32)
     }
 }
@@ -102,7 +102,7 @@ impl Term {
         Self(greater.0 - greater.number() + self.number().max(other.number()))
     }
 
-    pub(super) const fn is_valid(self) -> bool {
+    pub(crate) const fn is_valid(self) -> bool {
         self.0 < TERM_END && self.number() < NUMBER_END
     }
 }
@@ -129,7 +129,7 @@ impl Version {
 
     /// The version that the leader of `term` proposes after this one. Its block of tokens is greater, but no greater
     /// than it has to be: blocks must not run ahead of the wall clock, from which a later council counts.
-    pub(super) const fn next_in(self, term: Term) -> Self {
+    pub(crate) const fn next_in(self, term: Term) -> Self {
         Self { term, seq: (self.lock_block() + 1).saturating_sub(term.number()) }
     }
 
@@ -139,7 +139,7 @@ impl Version {
         Term(self.term.0 + self.seq + 1)
     }
 
-    pub(super) const fn is_valid(self) -> bool {
+    pub(crate) const fn is_valid(self) -> bool {
         self.term.is_valid() && self.seq < NUMBER_END && self.term_above().is_valid()
     }
 }

@@ -84,12 +84,12 @@ impl Constants {
 
     /// The time between the turns of two voters in an election: the longest heartbeat that the lease allows. It has to
     /// exceed the way of a datagram, or both voters would be candidates at once.
-    pub(super) fn turn(&self) -> Duration {
+    pub(crate) fn turn(&self) -> Duration {
         Duration::from_millis((self.lease_ms / 4).min(1_000).into())
     }
 
     /// How long a node waits for the next step of another one: the lease, but 4 s at most.
-    pub(super) fn patience(&self) -> Duration {
+    pub(crate) fn patience(&self) -> Duration {
         self.turn().times(4)
     }
 
