@@ -328,7 +328,7 @@ impl<const N: usize> Node<N> {
 
     /// Sets whether the application still looks for seeds, for example by resolving names. The default is `false`: a
     /// node without seeds is then the first node of its cluster, and counts as joined. With `true`, a node without
-    /// seeds is still joining, and reports [`Event::NoAnswer`](crate::Event::NoAnswer) if it hears from nobody.
+    /// seeds is still joining, and reports [`Event::NoAnswer`] if it hears from nobody.
     pub fn set_seeking(&mut self, now: Instant, seeking: bool) {
         self.swim.set_seeking(now, seeking);
     }
@@ -395,7 +395,7 @@ impl<const N: usize> Node<N> {
     }
 
     /// Tells the node that the driver cannot send to this address, because the driver's socket has another family (IPv4
-    /// or IPv6). The node reports [`Event::OtherFamily`](crate::Event::OtherFamily), unless the address is that of a
+    /// or IPv6). The node reports [`Event::OtherFamily`], unless the address is that of a
     /// dead member or a seed. A seed needs no report: its host name may have addresses of both families, and one of
     /// them is enough to join.
     pub fn note_other_family(&mut self, address: Address) {
@@ -483,7 +483,7 @@ impl<const N: usize> Node<N> {
         }
     }
 
-    /// The leader before the last [`Event::Leader`](crate::Event::Leader); `None` if there was none.
+    /// The leader before the last [`Event::Leader`]; `None` if there was none.
     #[must_use]
     pub fn former_leader(&self) -> Option<Address> {
         self.reports.former_leader()
@@ -715,7 +715,7 @@ impl<const N: usize> Node<N> {
 /// The end of this node. A voter first hands over its vote. That takes about a second, and at most 25 s and the longest
 /// promise.
 impl<const N: usize> Node<N> {
-    /// Leaves the cluster. [`Event::Left`](crate::Event::Left) says when the process may exit. After
+    /// Leaves the cluster. [`Event::Left`] says when the process may exit. After
     /// [`stop`](Self::stop), a node can still leave until [`may_stop`](Self::may_stop) returns true.
     pub fn leave(&mut self, now: Instant) {
         self.with_council(now, |council, swim, now| council.depart(swim, now.mono, Mood::Leaves));
