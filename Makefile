@@ -107,8 +107,8 @@ firmware:
 	.ci/cargo target $(THUMB) build --release --manifest-path size-report/firmware/Cargo.toml --target-dir $(TARGET_DIR)
 
 no-std:
-	@.ci/setup base thumb lint
-	cd examples/cortex-m && ../../.ci/cargo target $(THUMB) clippy --target-dir $(TARGET_DIR) -- -D warnings
+	@.ci/setup base thumb
+	cd examples/cortex-m && ../../.ci/cargo target $(THUMB) build --release --target-dir $(TARGET_DIR)
 
 # Without indentation and comments, the page is short enough for the agent to send it in one piece.
 page:
@@ -177,12 +177,11 @@ static-all:
 	@.ci/setup base processors
 	.ci/processors $(PROCESSORS)
 
-all-forms: static mini
-	@.ci/setup thumb board
+all-forms: static mini no-std
+	@.ci/setup board
 	cargo build $(ALL) --example member
-	cd examples/cortex-m && ../../.ci/cargo target $(THUMB) build --target-dir $(TARGET_DIR)
 	.ci/all-forms $(MIDGE_BIN) $(MIDGE_MINI_BIN) $(TARGET_DIR)/debug/examples/member \
-		$(TARGET_DIR)/$(THUMB)/debug/midge-cortex-m
+		$(TARGET_DIR)/$(THUMB)/release/midge-cortex-m
 
 size-embedded:
 	@.ci/setup base

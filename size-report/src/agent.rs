@@ -21,8 +21,9 @@ type Variable = (&'static str, &'static str);
 const SEALED: Variable = ("MIDGE_KEY", "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=");
 const UNSEALED: Variable = ("MIDGE_SEAL", "off");
 
-/// The resident memory of an idle one of three sealed voters, and the part of it that comes from no file, in bytes.
-pub(crate) fn memory_of_voter(program: &str) -> Result<(u64, u64)> {
+/// The resident memory of an idle one of three sealed voters, the part of it that comes from no file, and all
+/// that it has mapped for variables, in bytes.
+pub(crate) fn memory_of_voter(program: &str) -> Result<[u64; 3]> {
     let folder = Folder::new()?;
     // No other run has these addresses.
     let [_, _, high, low] = std::process::id().to_be_bytes();
@@ -37,7 +38,7 @@ pub(crate) fn memory_of_voter(program: &str) -> Result<(u64, u64)> {
     let voters = addresses.iter().map(start).collect::<Result<Vec<_>>>()?;
     until("three voters are ready", || voters.iter().all(|voter| voter.get("/readyz").is_ok()))?;
     thread::sleep(PERIODIC_WORK);
-    Ok((voters[0].memory("VmRSS:")?, voters[0].memory("RssAnon:")?))
+    Ok([voters[0].memory("VmRSS:")?, voters[0].memory("RssAnon:")?, voters[0].memory("VmData:")?])
 }
 
 /// The most stack that an agent has used after many kinds of requests, a crash of another agent, and the leave of a

@@ -151,7 +151,7 @@ impl Image {
     }
 
     /// The size of all variables.
-    pub(crate) fn static_bytes(&self) -> u64 {
+    fn static_bytes(&self) -> u64 {
         self.bytes_in(&[Place::Variables, Place::Zeros])
     }
 

@@ -55,9 +55,9 @@ fn run(arguments: &[String]) -> Result<(String, bool)> {
         let _ = writeln!(report, "{name}: {path}\n{image}");
         measured.extend(image.values(name));
     }
-    let (resident, anonymous) = agent::memory_of_voter(midge)?;
+    let [resident, anonymous, variables] = agent::memory_of_voter(midge)?;
     let running = [
-        ("agent.static", Image::read(midge)?.static_bytes()),
+        ("agent.static", variables),
         ("agent.resident", resident),
         ("agent.anonymous", anonymous),
         ("agent.stack", agent::stack(midge)?),
