@@ -17,8 +17,6 @@
 mod announcement;
 mod claim;
 mod clock;
-mod configuration;
-mod constants;
 mod departure;
 mod entry;
 mod founding;
@@ -26,23 +24,23 @@ mod kernel;
 mod lease;
 mod members;
 mod message;
-mod record;
 mod reports;
 mod requests;
 mod rules;
 mod section;
 mod steward;
-mod term;
 mod view;
 mod voters;
 
+pub use crate::record::configuration::{Configuration, Voter, Voters};
+pub use crate::record::constants::{CLAIM_LEASE_MS, Changes, Constants, PROMISE_MS_MAX};
+pub use crate::record::term::{CouncilId, NOBODY, Term, Version};
+pub use crate::record::{Record, State};
 pub(crate) use announcement::Elected;
 use announcement::{Announcements, Finding};
 use claim::Claim;
 pub use claim::ClaimCall;
 pub(crate) use clock::{Clock, Reading};
-pub use configuration::{Configuration, Voter, Voters};
-pub use constants::{CLAIM_LEASE_MS, Changes, Constants, PROMISE_MS_MAX};
 use departure::Departure;
 pub use entry::{ENTRY_BYTES, Entry, EntryError, EntryState, EntryText};
 use founding::Founding;
@@ -50,12 +48,10 @@ pub use founding::{FoundError, Obstacle, RecoverError};
 pub use kernel::{ChangeError, Kernel, NoLease, Role, Round};
 pub use lease::{LeaseEnd, Now};
 pub use members::{JOB_TAG, JOB_TAG_DELAY, may_vote};
-pub use record::{Record, State};
 pub(crate) use reports::Reports;
 use requests::Requests;
 pub use requests::{LeaderRequest, REQUEST_TIMEOUT, Reply};
 use steward::Steward;
-pub use term::{CouncilId, NOBODY, Term, Version};
 pub use view::{Leadership, Validity, VoterStatus};
 // For tests, fuzzers and `midge decode`.
 #[doc(hidden)]
@@ -114,7 +110,7 @@ impl Council {
 
     /// `config` has the id of the node.
     pub(crate) fn init(&mut self, config: &Config<'_>, now: &Now) {
-        let mut record = config.record.cloned().unwrap_or(Record::EMPTY);
+        let mut record = config.record.map_or_else(|| Record::EMPTY, Record::clone);
         // Rule 11: the record of another id is only a memory. It stays on the disk until there is news to store.
         let is_foreign = record.node != config.id && record.council.is_some();
         if record.node != config.id {

@@ -18,14 +18,15 @@ use crate::wire::{Builder, PartSection, Token};
 /// have `M` requests at the same time. The table has room for `K` different notes. The node can watch `W` locks, each
 /// of which takes one of its `M` requests.
 #[derive(Debug)]
+#[repr(C)]
 pub struct Locks<const L: usize, const M: usize, const K: usize = L, const W: usize = 0> {
     own: Address,
     /// The cluster id of the council that has granted the locks; 0 = none so far.
     cluster: u64,
+    overviews: Overviews,
     holder: Holder<M>,
     leader: Leader<L, K>,
     watches: Watches<W>,
-    overviews: Overviews,
 }
 
 impl<const L: usize, const M: usize, const K: usize, const W: usize> Locks<L, M, K, W> {

@@ -31,6 +31,7 @@ pub(super) fn watchers_of(lock: &str) -> Name {
 
 /// There is room for `N` rows, with `K` different notes.
 #[derive(Debug)]
+#[repr(C)]
 pub(super) struct Table<const N: usize, const K: usize> {
     /// The key of the hash. It is random, so that no program can choose names that collide.
     key: (u64, u64),

@@ -4,7 +4,7 @@ use core::ops::RangeInclusive;
 
 use super::header::{BYTES_MIN, FRONT_BYTES, Header, VERSION, has_checksum};
 use super::kind::{self, bit_of};
-use super::{Builder, Items, Section, take};
+use super::{Builder, Hello, Items, Section, Token, take};
 use crate::address::Address;
 use crate::limits::MTU_BYTES;
 use crate::reject::Reject;
@@ -34,6 +34,7 @@ pub(crate) fn check_length(bytes: &[u8]) -> Result<(), Reject> {
 ///
 /// # Errors
 /// [`Malformed`], with the position and the reason.
+#[inline(never)] // Its stack is free again when the node acts on the sections.
 pub fn read(bytes: &[u8]) -> Result<Datagram<'_>, Malformed> {
     let mut rest = bytes.get(FRONT_BYTES..).unwrap_or_default();
     let Some(header) = take(&mut rest).filter(Header::is_valid) else {
@@ -104,6 +105,22 @@ impl<'a> Datagram<'a> {
 
     pub(crate) const fn has_sections_for_other_parts(&self) -> bool {
         self.kinds >> kind::OTHER_PARTS != 0
+    }
+
+    /// The hello, and the number of the ping that comes with it.
+    #[inline(never)] // Its stack is free again when the node acts on the sections.
+    pub(crate) fn greeting(&self) -> (Option<Hello<'a>>, Option<Token>) {
+        let mut greeting = (None, None);
+        if self.has(kind::HELLO) {
+            for section in self.sections {
+                match section {
+                    Section::Hello(hello) => greeting.0 = Some(hello),
+                    Section::Ping(number) => greeting.1 = Some(number),
+                    _ => {}
+                }
+            }
+        }
+        greeting
     }
 
     /// The sections, in order.

@@ -2,7 +2,7 @@
 
 use core::ops::RangeInclusive;
 
-use midge::limits::{LOCK_SHOWN, LOCK_SLOTS};
+use midge::limits::{LOCK_NAME_BYTES, LOCK_SHOWN, LOCK_SLOTS};
 use midge::lock::{LockOverview, Overview};
 use midge::wire::Token;
 use midge::{Duration, Instant, Validity};
@@ -12,7 +12,8 @@ use super::call::{Call, Outcome};
 use super::{Api, UNIX, types};
 use crate::http::{Cursor, SLOTS, StatusCode, Topic, Verb};
 use crate::services::locks::{
-    Holding, Progress, REQUEST_BYTES, REVOKED, Reading, Step, Ticket, Unlocking, WAITERS, Wanted,
+    Holding, Progress, REQUEST_BYTES, REVOKED, Reading, Step, Ticket, Unlocking, WAITERS,
+    WRONG_NAME, Wanted,
 };
 use crate::services::refusal::{Refusal, check_leader, check_running};
 use crate::sys::json::{Text, Texts};
@@ -116,8 +117,12 @@ fn write_held(call: &mut Call<'_, '_>, name: &str, held: &Holding) -> Outcome {
 }
 
 fn name_and_token<'c>(call: &mut Call<'c, '_>) -> Outcome<(&'c str, u64)> {
+    let name = call.required("name")?;
+    if name.len() > LOCK_NAME_BYTES {
+        return Err(call.invalid("name", &WRONG_NAME));
+    }
     call.required("token")?;
-    Ok((call.required("name")?, call.number("token", NUMBERS)?.unwrap_or(0)))
+    Ok((name, call.number("token", NUMBERS)?.unwrap_or(0)))
 }
 
 /// Answers whether a client of this agent still holds the lock. `POST` also renews it.

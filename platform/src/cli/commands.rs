@@ -61,8 +61,7 @@ pub(super) static COMMANDS: [Command; 29] = [
         ),
         options: &[
             group(&[
-                option!("quiet", "print only addresses; without --state, of live members")
-                    .letter(b'q'),
+                option!("quiet", "print only addresses; without --state, of live members"),
                 option!("state S,...", "only members that are alive, suspect, failed or left"),
                 TAG,
             ]),
@@ -115,11 +114,7 @@ pub(super) static COMMANDS: [Command; 29] = [
              example: midge lead --wait 0 --quiet -- ./nightly-report"
         ),
         options: &[
-            group(&[
-                WAIT,
-                option!("quiet", "do not say that another node leads").letter(b'q'),
-                START_DELAY,
-            ]),
+            group(&[WAIT, option!("quiet", "do not say that another node leads"), START_DELAY]),
             HEALTH,
             ASK,
         ],

@@ -26,7 +26,7 @@ use join_file::JoinFile;
 pub(crate) use own_address::NoAddress;
 use own_address::OwnAddress;
 use pace::{Need, Pace};
-use seeds::{Seeds, Source};
+use seeds::{Entry, Seeds, Source};
 
 /// How long the start waits for a name to resolve, and for the machine to get the address of the node's vote.
 const NAME_WAIT: Duration = Duration::from_secs(5);
@@ -63,6 +63,7 @@ pub(crate) struct Settings<'s> {
 }
 
 /// The tables and buffers of a [`Discovery`].
+#[repr(C)]
 pub(crate) struct Memory {
     pub(crate) seeds: Seeds,
     resolver: Resolver,
@@ -384,7 +385,7 @@ impl<'s> Discovery<'s> {
                 return is_long;
             }
         }
-        is_long && (now < self.answers_until || self.seeds.has_new_names())
+        is_long && now < self.answers_until
     }
 
     /// Makes the best addresses the seeds of the node, in their order: it contacts the first ones most often.
@@ -407,8 +408,9 @@ impl<'s> Discovery<'s> {
             // Only a node that leaves refuses.
             let _ = node.join(now, entry.address);
         }
-        // A list that has not come, or has not been asked to its end, may name any number of members.
-        let is_open = self.seeds.is_waiting() || self.is_searching;
+        // A list or a name whose answer has not come, or a list that has not been asked to its end, may lead to any
+        // number of members.
+        let is_open = self.seeds.is_waiting() || self.seeds.has_new_names() || self.is_searching;
         let unresolved = if is_open { u8::MAX } else { self.seeds.unresolved().count() as u8 };
         node.set_seeking(now, unresolved > 0);
         node.describe_seeds(
@@ -421,20 +423,15 @@ impl<'s> Discovery<'s> {
     /// So of several addresses of a name, the one that a live member advertises counts.
     pub(crate) fn founders<const N: usize>(&self, node: &Node<N>) -> Option<Vec<Address, VOTERS>> {
         let own = self.own.address();
+        let address = |entry: &Entry| if self.own.is_at(entry) { own } else { entry.address };
+        let rank = |entry: &&Entry| {
+            let it = address(entry);
+            [it == own, node.member(it).is_some_and(|it| it.is_live()), it.is_v4() == own.is_v4()]
+        };
         let mut addresses = Vec::new();
         for founder in self.settings.founders {
-            let found = self
-                .seeds
-                .entries_of(*founder)
-                .map(|it| if self.own.is_at(it) { own } else { it.address });
-            let rank = |it: &Address| {
-                (
-                    *it == own,
-                    node.member(*it).is_some_and(|it| it.is_live()),
-                    it.is_v4() == own.is_v4(),
-                )
-            };
-            addresses.push(found.max_by_key(rank)?).ok()?;
+            let best = self.seeds.entries_of(*founder).max_by_key(rank)?;
+            addresses.push(address(best)).ok()?;
         }
         Some(addresses)
     }

@@ -134,6 +134,7 @@ enum Kind {
 }
 
 impl Group<'_> {
+    #[inline(never)]
     fn field(&mut self, name: &'static str, value: &(impl Serialize + ?Sized)) -> Result {
         self.printer.name = Some(name);
         value.serialize(&mut *self.printer)
@@ -147,6 +148,7 @@ impl Group<'_> {
         value.serialize(&mut *self.printer)
     }
 
+    #[inline(never)]
     fn close(self) -> Result {
         let printer = self.printer;
         match self.kind {
@@ -191,7 +193,7 @@ impl<'a> Serializer for &'a mut Printer {
 
     /// Another node may have chosen the text. Quotes keep it from imitating other fields.
     fn serialize_str(self, text: &str) -> Result {
-        if !self.is_json {
+        if !self.is_json && !text.is_empty() {
             return self.plain(&Quoted(text));
         }
         self.plain(&"\"")?;
