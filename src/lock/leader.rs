@@ -574,14 +574,15 @@ impl<const N: usize, const K: usize> Leader<N, K> {
         }
     }
 
-    /// The version of a lock's holders. `None` while this leader may not know them all.
+    /// The version of a lock's holders. `None` while this node may not know them all: it is a new leader, or a former
+    /// one, whose leases end although their holders renew them elsewhere.
     fn version(&self, name: &str) -> Option<u64> {
         let (mut version, mut held, mut slots) = (0, 0, 1);
         for (_, row) in self.table.rows_of(name).filter(|(_, row)| row.is_held()) {
             (version, held, slots) = (version ^ mix(row.token), held + 1, row.slots.max(slots));
         }
         let may_lack = self.leadership.is_waiting() && self.rules.contains(Rule::ReportAfterWait);
-        (!may_lack || held >= slots).then_some(version)
+        (self.leadership.is_leading && (!may_lack || held >= slots)).then_some(version)
     }
 
     fn list_holders<'a>(&self, name: &str, list: &'a mut Builder<'_>) -> Answer<'a> {

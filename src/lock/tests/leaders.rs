@@ -275,3 +275,25 @@ fn new_leader_that_knows_the_later_holder_refuses_the_first_renewal() {
     cluster.step();
     assert!(cluster.token(2, paused).is_none() && cluster.token(1, later).is_some());
 }
+
+/// Its leases end, because their holders renew them at the next leader.
+#[test]
+fn former_leader_tells_no_watcher_that_a_lock_is_free() {
+    let (mut cluster, mut watches) = (Cluster::led(3), Watches::<1>::EMPTY);
+    let interest = Interest { since: cluster.now, stays: true, revoke: 0 };
+    cluster.acquire(1, "a", 1);
+    cluster.run(10);
+    cluster.disconnected.push(1);
+    for round in 0..70 {
+        if round == 30 {
+            cluster.leadership = None;
+        }
+        cluster.run(100);
+        let holder = &mut cluster.nodes[2].1;
+        for bytes in cluster.sent.drain(..).rev() {
+            watches.handle_section(holder, cluster.now, &decode(&bytes));
+        }
+        let watch = watches.watch(holder, cluster.now, "a", interest).expect("there is room");
+        assert_eq!(watch.held, u16::from(round > 0), "round {round}");
+    }
+}
