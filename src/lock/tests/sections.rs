@@ -2,13 +2,15 @@
 
 use super::*;
 
-const REQUESTS: &str = "36 23  00  07 e8 07 00  00 ac 02 01 61 01 00 05 00  02 01 02 c3 a4 80 08 09 00 01 6e  04 06 02 01 61 01 09 00 01 6e";
+const REQUESTS: &str = "36 23  00  07 e8 07 00  00 ac 02 01 61 01 00 05 00  02 01 02 c3 a4 80 08 09 00 01 6e \
+    04 06 02 01 61 01 09 00 01 6e";
 const ANSWERS: &str =
     "37 1b  01  07 e8 07 00  b8 ef b0 02  01 00 01 61 09  02 01 00 0a 00 00 01 a2 32  03 02  04 07";
 const PAGE: &str = "37 15  03  07 00  13  00 0a 00 00 01 a2 32  07  02 01 01 61 01 09 e8 07 00";
 const OVERVIEW: &str =
     "37 18  05  01 02 03 04 07  00  09 01 61 01 01 00 00  01  00 0a 00 00 01 a2 32 09 05";
-const HOLDERS: &str = "37 1f  01  07 e8 07 00  00  01 08 09  02 09 06  03 0a 06 01 09 0b  00 0a 00 00 01 a2 32 09 02 68 69  04 02";
+const HOLDERS: &str = "37 1f  01  07 e8 07 00  00  01 08 09  02 09 06  03 0a 06 01 09 0b \
+    00 0a 00 00 01 a2 32 09 02 68 69  04 02";
 
 fn bytes_of(hex: &str) -> Vec<u8> {
     hex.split_whitespace().map(|byte| u8::from_str_radix(byte, 16).unwrap()).collect()

@@ -30,7 +30,9 @@ fn note_is_read_as_it_was_left() {
         assert_eq!(world.holders("a")["holders"], Value::Array(Vec::new()));
         world.text_with_status("/readyz?holds=a", 503);
         let token = world.take("a?note=%3Cb%3E%22%C3%BC%5C");
-        let holder = serde_json::json!({"token": token, "node": "node-0", "addr": address(0).to_string(), "note": "<b>\"ü\\"});
+        let (addr, note) = (address(0).to_string(), "<b>\"ü\\");
+        let holder =
+            serde_json::json!({"token": token, "node": "node-0", "addr": addr, "note": note});
         assert_eq!(world.holders("a")["holders"], Value::Array(vec![holder]));
         assert_eq!(world.request("GET /v1/locks").1["locks"][0]["note"], "<b>\"ü\\");
         world.text_with_status("/readyz?holds=a", 200);

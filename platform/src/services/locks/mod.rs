@@ -27,10 +27,10 @@ pub(crate) const TABLE: usize = if cfg!(test) { 200 } else { 10_000 };
 pub(crate) const OWN: usize = if cfg!(test) { 100 } else { 1_024 };
 
 /// How many different values [`Wanted::waiter`] may have.
-pub(crate) const WAITERS: usize = 4_096;
+pub(crate) const WAITERS: usize = 2_112;
 
 /// How many different notes the table has room for.
-const NOTES: usize = if cfg!(test) { 8 } else { 4_096 };
+const NOTES: usize = if cfg!(test) { 8 } else { 2_048 };
 
 /// The most locks that the clients of one agent can watch at the same time.
 pub(crate) const WATCHES: usize = if cfg!(test) { 8 } else { 640 };
