@@ -1,6 +1,8 @@
 //! The features of midge, as a user calls them through the command line, over HTTP, and in Rust.
 
+use std::io::{BufRead, BufReader};
 use std::path::Path;
+use std::process::Stdio;
 use std::thread;
 
 use serde_json::Value;
@@ -16,6 +18,14 @@ pub(crate) trait Door {
     fn leader(&mut self) -> String;
     /// Takes a lock, and releases it.
     fn lock(&mut self, name: &str);
+    /// Whether a holder of the lock has this note.
+    fn has_note(&mut self, name: &str, note: &str) -> bool;
+    /// Watches a lock until a holder has this note.
+    fn watch(&mut self, name: &str, note: &str);
+    /// Takes a lock from its holder.
+    fn unlock(&mut self, name: &str);
+    /// Asks which member with the tag `role=worker` owns a key.
+    fn owner(&mut self, key: &str);
     /// The answer of the leader.
     fn send(&mut self, message: &str) -> String;
     /// The number of members with the tag `role=worker` that have answered.
@@ -70,6 +80,27 @@ impl Door for CommandLine<'_> {
         self.run(&["lock", name, "--", "true"]);
     }
 
+    fn has_note(&mut self, name: &str, note: &str) -> bool {
+        self.run(&["holder", name]).contains(note)
+    }
+
+    fn watch(&mut self, name: &str, note: &str) {
+        let mut command = harness::command(&["holder", name, "--watch"]);
+        let mut watcher =
+            Running::start(command.env("MIDGE_API", self.agent.api()).stdout(Stdio::piped()));
+        let mut lines = BufReader::new(watcher.stdout.take().expect("a pipe")).lines();
+        assert!(lines.any(|line| line.expect("text").contains(note)), "the watcher has ended");
+        self.running.push(watcher);
+    }
+
+    fn unlock(&mut self, name: &str) {
+        self.run(&["unlock", name]);
+    }
+
+    fn owner(&mut self, key: &str) {
+        self.run(&["owner", key, "--tag", "role=worker"]);
+    }
+
     fn send(&mut self, message: &str) -> String {
         self.run(&["send", message])
     }
@@ -106,7 +137,11 @@ impl<'a> Http<'a> {
 
     /// Takes a lock for an hour, and returns its token.
     pub(crate) fn hold(&mut self, name: &str) -> u64 {
-        let answer = self.ask(&format!("PUT /v1/locks/{name}?wait=30&ttl=3600"), "");
+        self.hold_with_note(name, "held")
+    }
+
+    pub(crate) fn hold_with_note(&mut self, name: &str, note: &str) -> u64 {
+        let answer = self.ask(&format!("PUT /v1/locks/{name}?wait=30&ttl=3600&note={note}"), "");
         json(&answer)["token"].as_u64().expect("a token")
     }
 
@@ -132,6 +167,27 @@ impl Door for Http<'_> {
     fn lock(&mut self, name: &str) {
         let token = self.hold(name);
         self.release(name, token);
+    }
+
+    fn has_note(&mut self, name: &str, note: &str) -> bool {
+        self.ask(&format!("GET /v1/locks/{name}/holders"), "").contains(note)
+    }
+
+    fn watch(&mut self, name: &str, note: &str) {
+        let start = format!("GET /v1/locks/{name}/holders");
+        let mut answer = self.ask(&start, "");
+        while !answer.contains(note) {
+            let version = json(&answer)["version"].as_str().expect("a version").to_owned();
+            answer = self.ask(&format!("{start}?after={version}&wait=30"), "");
+        }
+    }
+
+    fn unlock(&mut self, name: &str) {
+        self.ask(&format!("DELETE /v1/locks/{name}/holders"), "");
+    }
+
+    fn owner(&mut self, key: &str) {
+        self.ask(&format!("GET /v1/owner?key={key}&tag=role=worker"), "");
     }
 
     fn send(&mut self, message: &str) -> String {
@@ -172,6 +228,25 @@ impl Door for Rust<'_> {
 
     fn lock(&mut self, name: &str) {
         drop(self.0.lock(name).wait(DEADLINE).expect("the lock is free"));
+    }
+
+    fn has_note(&mut self, name: &str, note: &str) -> bool {
+        self.0.holders(name).wait().expect("an answer").holders.iter().any(|it| it.note == note)
+    }
+
+    fn watch(&mut self, name: &str, note: &str) {
+        let mut answer = self.0.holders(name).wait().expect("an answer");
+        while !answer.holders.iter().any(|holder| holder.note == note) {
+            answer = self.0.holders(name).after(answer.version).wait().expect("an answer");
+        }
+    }
+
+    fn unlock(&mut self, name: &str) {
+        self.0.unlock(name).wait().expect("the holder gives way");
+    }
+
+    fn owner(&mut self, key: &str) {
+        self.0.owner(key, &[("role", "worker")]).expect("there are workers");
     }
 
     fn send(&mut self, message: &str) -> String {

@@ -28,6 +28,8 @@ const DOORS: [&str; 3] = ["command", "HTTP", "Rust"];
 const MEMBERS: usize = 6;
 /// Locks that the node of each door holds all the time.
 const LOCKS: usize = 30;
+const WATCHERS: usize = 10;
+const SHARDS: usize = 64;
 const MESSAGE_BYTES: usize = 1_000;
 
 /// A feature is repeated for this long, but within these counts. The result is the median.
@@ -42,6 +44,10 @@ const FEATURES: &[(&str, Feature)] = &[
     ("list the members", members),
     ("name the leader", leader),
     ("take and release a lock", lock),
+    ("read the holder of a lock", holder),
+    ("a lock moves, until all watchers know", watch),
+    ("take a lock from its holder", unlock),
+    ("name the owners of all shards", owners),
     ("send to the leader", send),
     ("broadcast to all workers", broadcast),
     ("answer a message", answer),
@@ -56,6 +62,8 @@ struct Scene<'a> {
     scale: usize,
     door: &'static str,
     leader: &'a str,
+    /// Opens the door with this name once more.
+    open: &'a (dyn Fn(&str) -> Box<dyn Door + 'a> + Sync),
     /// A client of a worker that does not lead.
     worker: Http<'a>,
 }
@@ -71,6 +79,48 @@ fn leader(door: &mut dyn Door, scene: &mut Scene<'_>) -> Duration {
 fn lock(door: &mut dyn Door, _: &mut Scene<'_>) -> Duration {
     let name = name();
     time(|| door.lock(&name))
+}
+
+fn holder(door: &mut dyn Door, scene: &mut Scene<'_>) -> Duration {
+    let (name, note) = (name(), name());
+    let token = scene.worker.hold_with_note(&name, &note);
+    let taken = time(|| assert!(door.has_note(&name, &note)));
+    scene.worker.release(&name, token);
+    taken
+}
+
+fn watch(_: &mut dyn Door, scene: &mut Scene<'_>) -> Duration {
+    let Scene { scale, door, open, worker, .. } = scene;
+    let (name, note, watchers) = (name(), name(), WATCHERS * *scale);
+    let first = worker.hold(&name);
+    let watch = || {
+        let mut door = open(door);
+        door.watch(&name, &note);
+        Instant::now()
+    };
+    thread::scope(|scope| {
+        let threads: Vec<_> = (0..watchers).map(|_| scope.spawn(watch)).collect();
+        // Time for all to begin. The random part lets the move fall anywhere between the timers of the agents.
+        thread::sleep(Duration::from_millis((100 + 5 * watchers + random(500)) as u64));
+        let start = Instant::now();
+        worker.release(&name, first);
+        let second = worker.hold_with_note(&name, &note);
+        let last =
+            threads.into_iter().map(|thread| thread.join().expect("it has seen the note")).max();
+        worker.release(&name, second);
+        last.expect("there are watchers") - start
+    })
+}
+
+fn unlock(door: &mut dyn Door, scene: &mut Scene<'_>) -> Duration {
+    let name = name();
+    scene.worker.hold(&name);
+    time(|| door.unlock(&name))
+}
+
+fn owners(door: &mut dyn Door, scene: &mut Scene<'_>) -> Duration {
+    let shards: Vec<_> = (0..SHARDS * scene.scale).map(|_| name()).collect();
+    time(|| shards.iter().for_each(|shard| door.owner(shard)))
 }
 
 fn send(door: &mut dyn Door, scene: &mut Scene<'_>) -> Duration {
@@ -110,8 +160,8 @@ fn main() {
     }
     let (usual, tenfold) = (measure(1), measure(10));
     println!(
-        "Usual: {MEMBERS} members, {LOCKS} locks held at each door, messages of {MESSAGE_BYTES} bytes. \
-         Medians in ms: usual, tenfold (their ratio).\n"
+        "Usual: {MEMBERS} members, {LOCKS} locks held at each door, {WATCHERS} watchers, {SHARDS} shards, \
+         messages of {MESSAGE_BYTES} bytes. Medians in ms: usual, tenfold (their ratio).\n"
     );
     println!("| feature | {} |\n|---|--:|--:|--:|", DOORS.join(" | "));
     for (((what, _), usual), tenfold) in FEATURES.iter().zip(usual).zip(tenfold) {
@@ -150,7 +200,8 @@ fn measure(scale: usize) -> Vec<[Duration; 3]> {
     for (what, feature) in FEATURES {
         eprintln!("doors: {scale} times the usual size: {what}");
         times.push(DOORS.map(|door| {
-            let mut scene = Scene { scale, door, leader: &leader, worker: Http::new(&workers[1]) };
+            let mut scene =
+                Scene { scale, door, leader: &leader, open: &open, worker: Http::new(&workers[1]) };
             let mut door = open(door);
             median(|| feature(door.as_mut(), &mut scene))
         }));
