@@ -48,7 +48,8 @@ lint: ## formatting, clippy, shellcheck, ruff, mypy, documentation and dependenc
 	for crate in size-report/firmware examples/cortex-m fuzz benches tests/official_clock tests/etcd_locks; do \
 		cargo fmt --check --manifest-path $$crate/Cargo.toml || exit; done
 	cargo clippy $(ALL) --all-targets --test sim --test model -- -D warnings
-	RUSTDOCFLAGS="-D warnings" cargo doc $(ALL) --no-deps --lib
+	RUSTDOCFLAGS="-D warnings" cargo doc $(ALL) --exclude midge-agent --no-deps --lib
+	RUSTDOCFLAGS="-D warnings -A rustdoc::private-intra-doc-links" cargo doc --package midge-agent --no-deps --lib
 	shellcheck .ci/run .ci/test .ci/static .ci/crash .ci/numbers .ci/monitoring .ci/hosts deploy/midge-claim-gcs \
 		deploy/midge-claim-s3 deploy/midge-claim-configmap
 	$(PEERS)/lint/bin/ruff format --no-cache --check examples/*.py examples/clients/*.py tests/hosts tests/python

@@ -237,7 +237,12 @@ impl Door for Rust<'_> {
     fn watch(&mut self, name: &str, note: &str) {
         let mut answer = self.0.holders(name).wait().expect("an answer");
         while !answer.holders.iter().any(|holder| holder.note == note) {
-            answer = self.0.holders(name).after(answer.version).wait().expect("an answer");
+            answer = self
+                .0
+                .holders(name)
+                .after(answer.version, std::time::Duration::from_secs(30))
+                .wait()
+                .expect("an answer");
         }
     }
 
