@@ -10,7 +10,7 @@ use super::async_handler::serve;
 use super::builder::Builder;
 use super::error::{Halted, JobError, OwnerError, TagError};
 use super::events::Events;
-use super::handler::{self, Handler, Message, Unanswered};
+use super::handler::{Function, Handler, Message, Unanswered};
 use super::holders::{HoldersRequest, Unlock};
 use super::job::{self, Job};
 use super::lease::Lease;
@@ -208,7 +208,7 @@ impl Agent {
         &self,
         function: impl Fn(&Message) -> Result<Vec<u8>, Unanswered> + Send + Sync + 'static,
     ) -> Handler {
-        handler::set(&self.0, Kind::Send, Arc::new(function))
+        Handler::new(&self.0, Kind::Send, Function::Blocking(Arc::new(function)))
     }
 
     /// The same as [`on_send`](Self::on_send), for broadcasts. These also arrive while this node does not lead.
@@ -219,7 +219,7 @@ impl Agent {
         &self,
         function: impl Fn(&Message) -> Result<Vec<u8>, Unanswered> + Send + Sync + 'static,
     ) -> Handler {
-        handler::set(&self.0, Kind::Broadcast, Arc::new(function))
+        Handler::new(&self.0, Kind::Broadcast, Function::Blocking(Arc::new(function)))
     }
 
     /// The same as [`on_send`](Self::on_send), for an async function. Its calls run at the same time within the returned

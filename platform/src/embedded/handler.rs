@@ -170,7 +170,8 @@ pub struct Handler {
 }
 
 impl Handler {
-    /// Sets the function for a kind of message.
+    /// Sets the function for a kind of message. Waits until the loop has seen the function, but no longer than
+    /// [`ANSWER_TIMEOUT`]. So a message that arrives after this call is not refused.
     pub(super) fn new(shared: &Arc<Shared>, kind: Kind, function: Function) -> Self {
         let mut set = Self { shared: Arc::clone(shared), kind, number: 0 };
         let Some(mut state) = shared.state() else { return set };
@@ -187,6 +188,9 @@ impl Handler {
             start(shared, kind).expect("the system has room for a thread");
         }
         shared.wake_loop();
+        shared.wait(Some(Instant::now() + ANSWER_TIMEOUT), |state| {
+            (state.handlers[kind as usize].is_known || state.ended.is_some()).then_some(())
+        });
         set
     }
 
@@ -238,16 +242,6 @@ impl Handler {
         // This drop may run code of the program, which may lock the state. So the state must be unlocked here.
         drop(function);
     }
-}
-
-/// Sets the function for a kind of message. Waits until the loop has seen the function, but no longer than
-/// [`ANSWER_TIMEOUT`]. So a message that arrives after this call is not refused.
-pub(super) fn set(shared: &Arc<Shared>, kind: Kind, function: Arc<Blocking>) -> Handler {
-    let set = Handler::new(shared, kind, Function::Blocking(function));
-    shared.wait(Some(Instant::now() + ANSWER_TIMEOUT), |state| {
-        (state.handlers[kind as usize].is_known || state.ended.is_some()).then_some(())
-    });
-    set
 }
 
 /// Starts a thread after [`Answerer::reserve_thread`] has counted it.

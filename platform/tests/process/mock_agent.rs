@@ -220,7 +220,11 @@ fn start_inbox(exec: &str, mut answers: Vec<Answer>) -> (MockAgent, Running) {
             return answers.remove(0);
         }
         if core::mem::take(&mut has_message) {
-            return (200, "Midge-Id: 5\r\nMidge-Kind: send\r\n", "hi".into());
+            return (
+                200,
+                "Midge-Id: 5\r\nMidge-Kind: send\r\nMidge-Left-Ms: 60000\r\n",
+                "hi".into(),
+            );
         }
         answer(503, BUSY)
     });
@@ -242,10 +246,13 @@ fn program_fails_if_its_answer_is_too_long_for_a_message() {
     let exec = format!("head -c {MESSAGE_BYTES} /dev/zero");
     let (agent, _inbox) = start_inbox(&exec, vec![answer(200, "answered\n")]);
     let request = agent.next_post();
-    assert_eq!((request.start.as_str(), request.body.len()), ("POST /v1/inbox/5", MESSAGE_BYTES));
+    assert_eq!(
+        (request.start.as_str(), request.body.len()),
+        ("POST /v1/inbox/5?failed=0", MESSAGE_BYTES)
+    );
     let exec = format!("head -c {} /dev/zero", MESSAGE_BYTES + 1);
     let (agent, mut inbox) = start_inbox(&exec, vec![answer(200, "failed\n")]);
-    assert_eq!(agent.next_post().start, "POST /v1/inbox/5?failed=1");
+    assert_eq!(agent.next_post().start, "POST /v1/inbox/5?failed=1&exceeded=output");
     assert_eq!(first_line(&mut inbox), "midge: the program has failed: it wrote too much");
 }
 
@@ -254,7 +261,10 @@ fn answer_is_sent_again_while_the_agent_is_busy() {
     let (agent, _inbox) = start_inbox("cat", vec![answer(503, BUSY), answer(200, "answered\n")]);
     for _ in 0..2 {
         let request = agent.next_post();
-        assert_eq!((request.start.as_str(), &request.body[..]), ("POST /v1/inbox/5", &b"hi"[..]));
+        assert_eq!(
+            (request.start.as_str(), &request.body[..]),
+            ("POST /v1/inbox/5?failed=0", &b"hi"[..])
+        );
     }
 }
 

@@ -245,6 +245,7 @@ fn full_table_can_be_filtered() {
         ("state=failed", 0),
         ("tag=zone=z3", 82),
         ("tag=zone%3Dz9", 81),
+        ("tag=zone=z3,zone=z9", 82 + 81),
         ("tag=zone=z0&state=suspect", 9),
         ("tag=zone=z0,turn=0&state=suspect", 9),
         ("tag=zone=z0,turn=1&state=suspect", 0),
@@ -261,7 +262,7 @@ fn full_table_can_be_filtered() {
         let quiet = world.ask(&get(&format!("/v1/members?quiet=1&{query}"))).take_only_answer();
         assert_eq!(quiet.text().lines().count(), count, "{query}");
     }
-    for query in ["tag=zone", "tag==x", "tag=zone=a,", "tag=a=b&tag=c=d", "tag=zone=a,zone=b"] {
+    for query in ["tag=zone", "tag==x", "tag=zone=a,", "tag=a=b&tag=c=d"] {
         let answer = world.ask(&get(&format!("/v1/members?{query}"))).take_only_answer();
         assert_eq!(
             (answer.status, &json(&answer)["code"]),

@@ -191,9 +191,9 @@ fn mood_and_unknown_sections_are_shown() {
 #[test]
 fn lock_request_has_a_line_for_each_lock() {
     let stamp = "00".repeat(3);
-    let shown = lines(&format!("{PING} 36 0b 00 {stamp} 00 07 01 61 02 00 09"));
+    let shown = lines(&format!("{PING} 36 0e 00 {stamp} 00 07 01 61 02 00 09 02 68 69"));
     assert_eq!(
-        shown[3], "    operation Acquire, number 7, name a, slots 2, token 0, ms 9",
+        shown[3], "    operation Acquire, number 7, name a, slots 2, token 0, ms 9, note hi",
         "{shown:?}"
     );
 }
