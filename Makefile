@@ -109,7 +109,7 @@ setup:
 
 manual:
 	@.ci/setup base
-	@cargo run --quiet $(ALL) --example manual -- $(TARGET_DIR)/manual
+	@cargo run --quiet --package midge-agent --example manual -- $(TARGET_DIR)/manual
 
 firmware:
 	@.ci/setup base thumb
