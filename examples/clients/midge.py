@@ -348,7 +348,7 @@ def watch_holders(name: str) -> Iterator[list[Json]]:
 
 def unlock(name: str) -> Json:
     """Takes a lock from its holders, and returns when they no longer have it."""
-    return ask("DELETE", lock_path(name) + "/holders", None, 15 + PATIENCE)
+    return ask("DELETE", lock_path(name) + "/holders", None, 30 + PATIENCE)
 
 
 @contextlib.contextmanager
@@ -427,7 +427,7 @@ def broadcast(message: bytes, timeout: float = 10, **whom: Argument) -> list[Jso
 
 @dataclass
 class Message:
-    """A message to this node. Call one of its methods, once."""
+    """A message to this node. Call `answer`, `fail` or `decline`, once."""
 
     id: int
     kind: str
@@ -437,6 +437,10 @@ class Message:
     # For how many seconds the sender still waits.
     left: float
     body: bytes
+
+    def held(self) -> http.client.HTTPResponse:
+        """`with message.held():` lets the sender hear at once if the block or the program ends without an answer."""
+        return begin("POST", f"/v1/inbox/{self.id}", {"hold": True})
 
     def answer(self, answer: bytes) -> None:
         ask("POST", f"/v1/inbox/{self.id}", body=answer)

@@ -7,8 +7,8 @@ import shutil
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, TypeVar
@@ -119,11 +119,13 @@ class Host:
             with suppress(ProcessLookupError):
                 os.kill(int(process.name), number)
 
-    def restart_agent(self) -> None:
+    @contextmanager
+    def agent_away(self) -> Iterator[None]:
         (agent,) = self.processes("midge agent")
         line = (agent / "cmdline").read_text().replace("\0", " ")
         self.signal("midge agent", signal.SIGTERM)
         until("the agent has ended", lambda: not self.processes("midge agent"))
+        yield
         self.start(f"exec {line} >>midge.log 2>&1")
 
 

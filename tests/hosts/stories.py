@@ -122,7 +122,8 @@ def redis() -> None:
     for check, leader in ("restart_of_leader", primary), ("restart_of_follower", others[0]):
         make_leader(leader)
         start = writer.works_after(time.monotonic())
-        primary.restart_agent()
+        with primary.agent_away():
+            pass
         time.sleep(LEASE)
         assert holder() == before, "the restart of an agent has moved the lock"
         failed = writer.failed_time(start)
@@ -147,11 +148,18 @@ def redis() -> None:
     hung, primary = primary, replicate(2)
     assert primary is not hung
 
+    # Without its agent, a primary hears of no other one either, but HAProxy still reaches it.
+    with primary.agent_away():
+        until("it is a replica", lambda: "role:slave" in primary.run("redis-cli info"))
+        until("writes work", lambda: all(command(host.address, 6380, "INCR checks")[:1] == ":" for host in hosts * 3))
+    away, primary = primary, replicate(2)
+    assert primary is not away
+
     # A primary that is cut off hears of no other one. It has to refuse writes by itself.
-    make_leader(hung)
+    make_leader(away)
     shell(f"ip link set {primary.name} nomaster")
     until("it refuses writes", lambda: "NOREPLICAS" in primary.run("redis-cli incr lost"))
-    until("the lock moves", lambda: hung.run(f"midge holder redis | grep ^node | grep -v {primary.name}"))
+    until("the lock moves", lambda: away.run(f"midge holder redis | grep ^node | grep -v {primary.name}"))
     shell(f"ip link set {primary.name} master bridge")
     assert replicate(2) is not primary
     until("all have the same", lambda: all(command(host.address, 6379, "EXISTS kept lost") == ":1" for host in hosts))

@@ -141,7 +141,9 @@ class RealAgent(unittest.TestCase):
     def test_messages_carry_any_bytes_and_failures(self):
         def serve():
             while (message := midge.receive(wait=PATIENCE)).body != b"fail":
-                message.answer(message.body.upper())
+                with message.held():
+                    if message.body != b"drop":
+                        message.answer(message.body.upper())
             message.fail(status=7)
 
         with ThreadPoolExecutor() as pool:
@@ -150,7 +152,8 @@ class RealAgent(unittest.TestCase):
             self.assertEqual(midge.send(b"b", to="a"), b"B")
             for text in b"c", b"\xff":
                 self.assertEqual([row["answer"] for row in midge.broadcast(text)], [text.upper()])
-            self.assert_refused("program_failed", midge.send, b"fail")
+            for text in b"drop", b"fail":
+                self.assert_refused("program_failed", midge.send, text)
             served.result()
         self.assertIsNone(midge.receive(wait=0))
 

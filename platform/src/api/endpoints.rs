@@ -58,13 +58,13 @@ fn endpoints<'e, 'a: 'e, const N: usize>() -> &'e [Endpoint<Api<'a, N>>] {
         row(Read, "/v1/locks/* token", locks::check),
         row(Take, "/v1/locks/* slots wait ttl hold request note at_least resume until", locks::take),
         row(Change, "/v1/locks/*/renew token", locks::check),
-        row(Release, "/v1/locks/* token", locks::release),
+        row(Release, "/v1/locks/* token unused", locks::release),
         row(Read, "/v1/locks/*/holders after wait", locks::holders),
         row(Release, "/v1/locks/*/holders", locks::unlock),
         row(Message, "/v1/send timeout to", messages::send),
         row(Message, "/v1/broadcast timeout tag to skip_self", messages::broadcast),
         row(Receive, "/v1/inbox kind wait", messages::receive),
-        row(Message, "/v1/inbox/* failed declined status signal exceeded", messages::answer),
+        row(Message, "/v1/inbox/* hold failed declined status signal exceeded", messages::answer),
         row(Ask, "/v1/keys", keys::list),
         row(Change, "/v1/keys use remove without", keys::change),
         row(Read, "/v1/clock", status::clock),
@@ -251,6 +251,7 @@ impl<const N: usize> App for Api<'_, N> {
             (Ask, _) | (_, "/v1/send" | "/v1/broadcast") => {
                 self.messages.end_call(self.now, cursor.number);
             }
+            (Message, _) => messages::abandon_answering(self, cursor),
             // A change that went on could undo the next one of the same operator.
             (_, "/v1/leader" | "/v1/config") => council::abandon(self, cursor),
             (_, "/v1/tags") => {

@@ -137,7 +137,7 @@ pub(super) fn check<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_
 
 pub(super) fn release<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
     let (name, token) = name_and_token(call)?;
-    let released = api.locks.release(api.now, name, token);
+    let released = api.locks.release(api.now, name, token, !call.switch("unused")?);
     let text = if released {
         "released"
     } else {
@@ -232,8 +232,13 @@ pub(super) fn unlock<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '
     call.reply.wait_for(Topic::Own);
     match step.map_err(|why| api.refuse(call, &why))? {
         Step::Waits(until) => call.wait(until),
-        Step::Done(count) => call
-            .answer(&types::Unlocked { name: Text::Of(&name), revoked: count.into() }, &"unlocked"),
+        Step::Done(count) => call.answer(
+            &types::Unlocked { name: Text::Of(&name), revoked: count.into() },
+            &format_args!(
+                "took the lock from {count} {}",
+                if count == 1 { "holder" } else { "holders" }
+            ),
+        ),
     }
 }
 

@@ -9,7 +9,7 @@ use midge::{Address, Duration, Instant};
 use super::call::{Call, Outcome};
 use super::members::read_tags;
 use super::{Api, types};
-use crate::http::{ContentType, Cursor, Reply, StatusCode};
+use crate::http::{ContentType, Cursor, Reply, StatusCode, Topic};
 use crate::services::messages::{self, AnswerError, Kinds, Progress, Reaction, Receivers};
 use crate::services::refusal::{Refusal, check_running};
 use crate::sys::json::Text;
@@ -20,6 +20,12 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 /// In [`Cursor::kind`]: the program is getting the message with the number `at`. Before that, it waits for the kinds in
 /// `mask` until the instant `at`.
 const GETS: u8 = 1;
+
+/// In [`Cursor::kind`]: the program works on the message with the number `at`, while this request is open.
+const HOLDS: u8 = 2;
+
+const NO_MESSAGE: &str =
+    "no such message waits for an answer: it was answered, or its time is over";
 
 fn read_timeout(call: &mut Call<'_, '_>) -> Outcome<Duration> {
     call.need_place()?;
@@ -259,18 +265,22 @@ fn read_fault(call: &mut Call<'_, '_>, has_failed: bool) -> Outcome<Fault> {
     }
 }
 
-/// A program answers a message.
+/// A program answers a message, or holds it.
 pub(super) fn answer<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
     let has_failed = call.switch("failed")?;
     let fault = read_fault(call, has_failed)?;
-    let (reaction, result) = match (has_failed, call.switch("declined")?) {
-        (false, false) => (Reaction::Answered, "answered"),
-        (true, false) => (Reaction::Failed(fault), "failed"),
-        (false, true) => (Reaction::Declined, "declined"),
-        (true, true) => return Err(call.invalid("declined", &"it does not go with failed=1")),
-    };
     // No message has the greatest number.
     let id = parse_number(call.required("name")?.as_bytes()).unwrap_or(u64::MAX);
+    let (reaction, result) = match (has_failed, call.switch("declined")?, call.switch("hold")?) {
+        (false, false, false) => (Reaction::Answered, "answered"),
+        (true, false, false) => (Reaction::Failed(fault), "failed"),
+        (false, true, false) => (Reaction::Declined, "declined"),
+        (false, false, true) => return hold(api, call, id),
+        _ => {
+            let why = "give only one of failed=1, declined=1 and hold=1";
+            return Err(call.refuse(StatusCode::BadRequest, &why));
+        }
+    };
     match api.messages.answer(api.now, id, reaction, call.request.body) {
         Ok(()) => call.answer(&types::Answered { id, result }, &result),
         Err(AnswerError::Busy(pause)) => {
@@ -279,8 +289,27 @@ pub(super) fn answer<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '
         }
         // The server refuses a body that is too long.
         Err(AnswerError::Unknown | AnswerError::TooLong) => {
-            let why = "no such message waits for an answer: it was answered, or its time is over";
-            Err(call.refuse(StatusCode::NotFound, &why))
+            Err(call.refuse(StatusCode::NotFound, &NO_MESSAGE))
         }
+    }
+}
+
+/// The answer to this request never ends.
+fn hold<const N: usize>(api: &Api<'_, N>, call: &mut Call<'_, '_>, id: u64) -> Outcome {
+    if call.is_new {
+        if api.messages.received(id).is_none() {
+            return Err(call.refuse(StatusCode::NotFound, &NO_MESSAGE));
+        }
+        call.need_place()?;
+        call.answer(&types::Answered { id, result: "held" }, &"held")?;
+        (call.cursor.kind, call.cursor.at) = (HOLDS, id);
+    }
+    call.reply.wait_for(Topic::Own);
+    call.wait(Instant::FAR_FUTURE)
+}
+
+pub(super) fn abandon_answering<const N: usize>(api: &mut Api<'_, N>, cursor: Cursor) {
+    if cursor.kind == HOLDS {
+        api.messages.give_up(api.now, cursor.at);
     }
 }

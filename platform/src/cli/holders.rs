@@ -19,8 +19,8 @@ const WAIT_SECS: u64 = 5;
 /// The pause before the next request while the agent is away, or nobody leads.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// The agent waits up to 15 s for the holders to end.
-const UNLOCK_TIMEOUT: Duration = Duration::from_secs(20);
+/// The agent waits up to 15 s for a leader that knows the holders, and as long for their end.
+const UNLOCK_TIMEOUT: Duration = Duration::from_secs(35);
 
 fn name(options: &Options) -> Encoded<'static> {
     Encoded(options.operands.first().copied().unwrap_or_default())
@@ -66,11 +66,7 @@ fn watch(options: &Options) -> Result<(), Failure> {
 }
 
 pub(super) fn unlock(options: &Options) -> Result<(), Failure> {
-    let (name, mut before, mut client) =
-        (name(options), Client::new(options), Client::new(options));
-    let holders = before.ask(format_args!("GET /v1/locks/{name}/holders"))?;
+    let mut client = Client::new(options);
     client.timeout = UNLOCK_TIMEOUT;
-    client.ask(format_args!("DELETE /v1/locks/{name}/holders"))?;
-    write(b"took the lock from ")?;
-    write(holders)
+    write(client.ask(format_args!("DELETE /v1/locks/{}/holders", name(options)))?)
 }

@@ -103,6 +103,8 @@ impl Inbox {
             return;
         };
         let until = os::now() + Duration::from_millis(left_ms) + LATE_ANSWER;
+        // If this process is killed, the agent learns of it at once.
+        let _hold = self.tell(format_args!("POST /v1/inbox/{id}?hold=1"));
         let mut space = [0; MESSAGE_BYTES];
         let answer = self.execute(id, left_ms, &mut space).map(|len| &space[..len]);
         let start = answering(id, answer.err());
@@ -124,8 +126,8 @@ impl Inbox {
     }
 
     /// Runs the program for the message in `call`. Returns the length of its answer.
-    fn execute(&mut self, id: u64, left_ms: u64, answer: &mut [u8]) -> Result<usize, Fault> {
-        let Self { path, command, environment, call, .. } = &*self;
+    fn execute(&self, id: u64, left_ms: u64, answer: &mut [u8]) -> Result<usize, Fault> {
+        let Self { path, command, environment, call, .. } = self;
         let header = |name| call.header(name).unwrap_or_default();
         let (kind, from, token) =
             (header("midge-kind"), header("midge-from"), header("midge-token"));
@@ -159,11 +161,7 @@ impl Inbox {
             task.handle_timeout(os::now());
             if let Some(signal) = self.ending_signal() {
                 drop(task);
-                // Otherwise, the sender would wait until its time is over.
-                let start = answering(id, Some(Fault::Signal(signal as u8)));
-                if let Ok(socket) = connect(&self.path) {
-                    let _ = self.call.send(socket, format_args!("{start}"), false, &[]);
-                }
+                self.tell(format_args!("{}", answering(id, Some(Fault::Signal(signal as u8)))));
                 die_of_signal(signal);
             }
             while let Some((pid, ended)) = next_ended() {
@@ -175,6 +173,15 @@ impl Inbox {
                 return Err(fault);
             }
         }
+    }
+
+    /// Sends a request whose answer does not matter. The connection is open until the result is dropped.
+    fn tell(&self, start: fmt::Arguments<'_>) -> Call {
+        let mut call = Call::default();
+        if let Ok(socket) = connect(&self.path) {
+            let _ = call.send(socket, start, false, &[]);
+        }
+        call
     }
 
     /// Sends a request, and waits without a time limit for the answer. Returns its status.

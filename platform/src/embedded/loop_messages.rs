@@ -3,8 +3,8 @@
 
 use std::time;
 
-use midge::Instant;
 use midge::message::Kind;
+use midge::{Duration, Instant};
 
 use super::error::MessageError;
 use super::handler::{Message, Reacted};
@@ -15,6 +15,7 @@ use crate::runtime::CAPACITY;
 use crate::services::members::TagFilter;
 use crate::services::messages::{AnswerError, Kinds, Outcome, Progress, Received, Receivers};
 use crate::services::refusal::{Cause, Refusal};
+use crate::sys::os;
 use crate::sys::text::Excerpt;
 
 const KINDS: [(Kind, Kinds); 2] = [(Kind::Send, Kinds::SEND), (Kind::Broadcast, Kinds::BROADCAST)];
@@ -24,20 +25,30 @@ const KINDS: [(Kind, Kinds); 2] = [(Kind::Send, Kinds::SEND), (Kind::Broadcast, 
 /// message.
 const COMES_BACK: bool = false;
 
-/// For each kind of message, whether a handler counts as waiting for it.
 #[derive(Debug, Default)]
-pub(super) struct Listening([bool; 2]);
+pub(super) struct Listening {
+    /// For each kind of message, whether a handler counts as waiting for it.
+    kinds: [bool; 2],
+    /// The messages that handlers work on, with their deadlines. At these, async handlers have to drop their calls.
+    given: Vec<(u64, Instant)>,
+}
 
 impl Listening {
-    /// Gives messages to the handlers of the program. Returns whether there was a message or a new handler.
+    pub(super) fn poll_timeout(&self) -> Instant {
+        self.given.iter().map(|(_, deadline)| *deadline).min().unwrap_or(Instant::FAR_FUTURE)
+    }
+
+    /// Gives messages to the handlers of the program. Returns whether the handlers have something to do.
     pub(super) fn give_messages(&mut self, api: &mut Api<'_, CAPACITY>, state: &mut State) -> bool {
         let now = api.clocks();
-        let mut has_changed = false;
+        self.given.retain(|(number, _)| api.messages.received(*number).is_some());
+        let mut has_changed = self.poll_timeout() <= api.now;
+        self.given.retain(|(_, deadline)| *deadline > api.now);
         for (kind, kinds) in KINDS {
             let handler = &mut state.handlers[kind as usize];
             has_changed |= handler.note_known();
             let listens = handler.is_set() && !api.node.is_shutting_down();
-            let before = std::mem::replace(&mut self.0[kind as usize], listens);
+            let before = std::mem::replace(&mut self.kinds[kind as usize], listens);
             if !listens {
                 if before {
                     api.messages.stop_waiting(api.now, kinds, COMES_BACK);
@@ -57,8 +68,10 @@ impl Listening {
                 };
                 let name = api.node.member(from).map_or("", |member| member.name);
                 let token = (token > 0).then_some(token);
-                let left = time::Duration::from_micros(deadline.since(api.now).as_micros());
-                let deadline = time::Instant::now() + left;
+                let left = deadline.since(api.now);
+                let deadline = time::Instant::now() + time::Duration::from_micros(left.as_micros());
+                // This is after `deadline`, although the loop's clock has no nanoseconds.
+                self.given.push((number, os::now() + left + Duration::from_millis(1)));
                 let message = Message {
                     from: from.into(),
                     name: name.into(),

@@ -289,6 +289,7 @@ impl LoopSide {
         has_changed |= follow_calls(api, &mut state);
         self.due = self.due.min(send_reactions(api, &mut state));
         has_changed |= self.listening.give_messages(api, &mut state);
+        self.due = self.due.min(self.listening.poll_timeout());
         has_changed |= state.started.replace(Ok(())).is_none();
         if has_changed {
             shared.announce(state);

@@ -1,5 +1,7 @@
 //! A program can await whatever takes time, with or without a runtime.
 
+use std::sync::mpsc;
+
 use super::*;
 
 #[test]
@@ -113,6 +115,30 @@ fn async_handler_works_on_several_messages_in_the_runtime_of_the_program() {
         let error = second.send("hi").await.expect_err("no handler");
         assert!(matches!(error, MessageError::NoHandler(_)), "{error:?}");
     });
+}
+
+#[test]
+fn async_call_is_dropped_at_its_deadline() {
+    let agent = builder("first").start().expect("it starts");
+    let (sender, calls) = mpsc::channel();
+    let future = agent.on_broadcast_async(move |_| {
+        let (alive, dropped) = mpsc::channel::<()>();
+        sender.send(dropped).expect("the test waits");
+        async move {
+            let _alive = alive;
+            std::future::pending().await
+        }
+    });
+    thread::spawn(|| block_on(future));
+    // The sender's own end wakes all futures of this agent, so it has to be another one.
+    let other = builder("second").join([address(&agent, "first")]).start().expect("it starts");
+    wait_for(&other, |event| matches!(event, Event::Member(member) if member.name == "first"));
+    other.send("").to("first").timeout(Duration::from_secs(2)).wait().expect_err("no answer");
+    let dropped = calls.recv_timeout(LONG).expect("a call");
+    assert_eq!(
+        dropped.recv_timeout(Duration::from_secs(20)),
+        Err(mpsc::RecvTimeoutError::Disconnected)
+    );
 }
 
 #[test]

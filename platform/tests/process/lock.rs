@@ -45,9 +45,8 @@ fn lock_passes_on_when_the_agent_is_told_to_end() {
 #[test]
 fn lock_passes_on_when_it_is_unlocked() {
     passes_on_when(PLAIN, &[STUBBORN], |cluster, node| {
-        let holder = cluster.council.agents[node].addr();
         let said = run(&cluster.council.agents[(node + 1) % 3], &["unlock", "job"]);
-        assert!(said.contains(holder), "{said}");
+        assert_eq!(said.trim(), "took the lock from 1 holder");
     });
 }
 
@@ -224,6 +223,21 @@ fn lock_is_kept_for_at_least_its_time_after_a_short_job() {
     assert_eq!(status(&["a", "--at-least=1s"]), Some(0));
     assert_eq!(status(&["a"]), Some(0));
     assert!(now_us() - start >= 1_000_000);
+}
+
+#[test]
+fn lock_is_not_kept_for_a_job_that_has_not_started() {
+    let council = council_of_one();
+    let agent = &council.agents[0];
+    let api = agent.api().to_str().expect("UTF-8");
+    let words = ["lock", "a", "--at-least=1h", "--start-delay=1m", "--api", api, "--", "true"];
+    let mut waiter = Running::start(&mut command_with_default_signals(&words));
+    eventually("it holds the lock", || {
+        if agent.client(&["holder", "a"]).status.success() { Ok(()) } else { Err("no".into()) }
+    });
+    kill(pid_of(&waiter), Signal::SIGTERM).expect("it runs");
+    waiter.wait().expect("it ends");
+    assert_eq!(lock(agent, &["a", "--wait=0", "--", "true"]).status.code(), Some(0));
 }
 
 #[test]

@@ -283,6 +283,19 @@ fn agents_without_messages_are_reported() {
 }
 
 #[test]
+fn sender_hears_at_once_that_the_inbox_was_killed() {
+    let mut cluster = Cluster::start(1);
+    let script = cluster.script();
+    cluster.start_inbox(0, &script, &[]);
+    let sender = cluster.hang(0);
+    cluster.inboxes[0].kill().expect("it runs");
+    let error = sender.join().expect("no panic");
+    assert!(error.contains("has failed"), "{error}");
+    let error = stderr(&run(&cluster.council.agents[0], &["send", "hi"], b""));
+    assert!(error.contains("no program"), "{error}");
+}
+
+#[test]
 fn inbox_ends_at_a_signal_even_while_its_program_runs() {
     let mut cluster = Cluster::start(1);
     let script = cluster.script();

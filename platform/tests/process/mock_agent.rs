@@ -91,9 +91,9 @@ fn serve(
         let mut stream = stream.expect("a connection");
         // Some commands first connect without a request, to see whether an agent listens.
         let Some(request) = read_request(&stream) else { continue };
-        // A job for the leader sends this request beside the others, at no certain point.
-        let holds_tag = request.start.starts_with("POST /v1/tags?hold=1");
-        let (status, headers, body) = if holds_tag { NO_ANSWER } else { respond(&request) };
+        // Commands send such requests beside the others.
+        let holds = request.start.contains("?hold=1");
+        let (status, headers, body) = if holds { NO_ANSWER } else { respond(&request) };
         if status == NO_ANSWER.0 {
             waiting.push(stream);
             continue;

@@ -163,6 +163,16 @@ fn revoked_lock_of_a_stuck_holder_passes_on_after_its_lease() {
     }
 }
 
+/// Of a semaphore with a free slot, a new leader knows all holders only after its wait.
+#[test]
+fn unlock_outlasts_the_wait_of_a_new_leader() {
+    let mut world = founded(2, 0);
+    world.acquire_on_second_node("a", 2);
+    world.restart_locks();
+    let mut unlock = world.send_request("DELETE /v1/locks/a/holders");
+    assert_eq!(world.answer_within(&mut unlock, 12_000).expect("an answer").status, 200);
+}
+
 /// In the first cluster, the leader forgets its table, too.
 #[test]
 fn lock_is_resumed_once_and_only_in_time() {

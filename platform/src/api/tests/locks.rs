@@ -110,7 +110,7 @@ fn lost_lock_is_reported_even_if_its_client_releases_it() {
     // The node loses all its locks. The 7 stands for a random number.
     locks.core.handle_disruption(7);
     for (number, token) in tokens.iter().enumerate().skip(count / 4) {
-        assert!(!locks.release(now, &number.to_string(), *token), "it is lost");
+        assert!(!locks.release(now, &number.to_string(), *token, true), "it is lost");
     }
     let mut losses = 0;
     while locks.run(now) {

@@ -82,7 +82,7 @@ impl AgentLease {
     /// Stops asking for the lease, and gives it back. The next [`poll`](Lease::poll) asks anew.
     pub(super) fn withdraw(&mut self) {
         self.hide_job();
-        self.release();
+        self.release(false);
         self.forget();
     }
 
@@ -243,12 +243,12 @@ impl Lease for AgentLease {
     }
 
     /// The end of the command does not end the leadership of the node.
-    fn release(&mut self) {
+    fn release(&mut self, has_started: bool) {
         // The answer that grants a lock may have just come. If the request still waits, the agent drops it when the
         // connection closes.
         let _ = self.receive(os::now());
         if let Source::Lock(lock) = &self.source {
-            lock.release(&mut self.main);
+            lock.release(&mut self.main, has_started);
         }
     }
 

@@ -173,12 +173,12 @@ impl Lock {
     }
 
     /// Tries again while the agent is busy. Without the release, the next holder waits until the lease is over.
-    pub(super) fn release(&self, asker: &mut Asker) {
-        let (name, token) = (Encoded(self.terms.name), self.token);
+    pub(super) fn release(&self, asker: &mut Asker, has_started: bool) {
+        let (name, token, unused) = (Encoded(self.terms.name), self.token, u64::from(!has_started));
         let until = os::now() + ANSWER_TIMEOUT;
         while token > 0 && os::now() < until {
             match asker.send(
-                format_args!("DELETE /v1/locks/{name}?token={token}"),
+                format_args!("DELETE /v1/locks/{name}?token={token}&unused={unused}"),
                 Duration::ZERO,
                 INTERVAL,
             ) {

@@ -112,7 +112,7 @@ pub(super) fn run(options: &Options) -> Result<(), Failure> {
         timeout,
         delay,
         is_quiet: lock.is_some() || options.has("quiet"),
-        runs_again: (lock.is_none() || options.has("again")) && timeout != Some(Duration::ZERO),
+        runs_again: options.has("again") || (lock.is_none() && timeout != Some(Duration::ZERO)),
         deadline,
         token: None,
         start_at: Instant::ZERO,
@@ -165,7 +165,7 @@ impl Job {
         let variables: heapless::Vec<_, 3> = variables.into_iter().flatten().collect();
         let command = Command { variables: &variables, ..self.command };
         let ended = self.wrapper.run(&command, &mut self.lease, held).map_err(|error| {
-            self.lease.release();
+            self.lease.release(self.wrapper.has_started());
             cannot_run(&command, error)
         })?;
         let overrun_ms = self.wrapper.overrun().as_micros().div_ceil(1_000);
@@ -251,7 +251,7 @@ impl Job {
                 self.report_trouble();
             }
             if is_over {
-                self.lease.release();
+                self.lease.release(false);
                 if self.has_run || is_unclear || !has_verdict {
                     return Err(Failure::Failed);
                 }
@@ -318,7 +318,7 @@ impl Job {
     fn handle_signals(&mut self) {
         while let Some(received) = self.wrapper.signals.next() {
             if received.ends_programs() {
-                self.lease.release();
+                self.lease.release(false);
                 die_of_signal(received.signal);
             }
         }

@@ -71,7 +71,7 @@ pub(super) fn run(
             FAILED
         }
     };
-    lease.release();
+    lease.release(shared.has_started.load(Ordering::Relaxed));
     os::exit(status.into())
 }
 
@@ -338,7 +338,7 @@ mod tests {
             None
         }
 
-        fn release(&mut self) {}
+        fn release(&mut self, _has_started: bool) {}
     }
 
     /// After `Answer::Lost`, another node may hold the lease already. After the other answers, no node gets the lease

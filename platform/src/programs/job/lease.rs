@@ -122,7 +122,7 @@ pub(crate) trait Lease {
     }
 
     /// Gives the lease back. All processes of the command must have ended.
-    fn release(&mut self);
+    fn release(&mut self, has_started: bool);
 
     /// A copy of this process has used the lease, and has given it back. Answers to earlier requests no longer count.
     fn forget(&mut self) {}

@@ -176,7 +176,7 @@ impl Wrapper {
                 children.kill();
                 self.shared.note_end();
                 children.kill_and_wait(&self.alarm);
-                lease.release();
+                lease.release(self.has_started());
                 if let Some(Ended { by_signal: true, number }) = guard_ended {
                     complain(format_args!(
                         "signal {number} has killed the process lease-guard: ended all processes of the command"

@@ -91,7 +91,7 @@ impl Locks {
         let (count, newest) = match *unlocking {
             Unlocking::Revokes { count, newest } => (count, newest),
             Unlocking::Asks(since) => {
-                let reading = Reading { after: None, wait: Duration::ZERO, since };
+                let reading = Reading { after: None, wait: UNLOCK_TIMEOUT, since };
                 match self.holders(node, now, name, &reading, waiter)? {
                     Step::Waits(until) => return Ok(Step::Waits(until)),
                     Step::Done(watch) => (watch.held, watch.newest),

@@ -409,9 +409,13 @@ impl Locks {
         }
     }
 
-    /// Gives back the lock with this token. Returns whether a client of this agent held it.
-    pub(crate) fn release(&mut self, now: Instant, name: &str, token: u64) -> bool {
+    /// Gives back the lock with this token. Returns whether a client of this agent held it. A lock that was not
+    /// `used` is not kept for [`Wanted::at_least`].
+    pub(crate) fn release(&mut self, now: Instant, name: &str, token: u64, used: bool) -> bool {
         let Some(at) = self.find(name, token) else { return false };
+        if !used {
+            self.clients[at].kept_until = Instant::ZERO;
+        }
         self.clients[at].promised = Instant::ZERO;
         self.clients[at].request.clear();
         self.let_go(now, at, LockChange::Released)

@@ -215,6 +215,13 @@ impl Inbox {
         }
     }
 
+    pub(super) fn give_up(&mut self, now: Instant, number: u64) {
+        if let Some(at) = self.given(number) {
+            let entry = &mut self.entries[at];
+            (entry.state, entry.until) = (State::Ending(Reaction::Failed(Fault::Unknown)), now);
+        }
+    }
+
     pub(super) fn answer(
         &mut self,
         now: Instant,

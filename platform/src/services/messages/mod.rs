@@ -268,6 +268,11 @@ impl Messages {
         self.inbox.put_back(number);
     }
 
+    /// The program that has got this request is gone. Unless it has answered, the sender hears that it has failed.
+    pub(crate) fn give_up(&mut self, now: Instant, number: u64) {
+        self.inbox.give_up(now, number);
+    }
+
     pub(crate) fn answer(
         &mut self,
         now: Instant,
