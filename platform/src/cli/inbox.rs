@@ -126,8 +126,8 @@ impl Inbox {
     }
 
     /// Runs the program for the message in `call`. Returns the length of its answer.
-    fn execute(&self, id: u64, left_ms: u64, answer: &mut [u8]) -> Result<usize, Fault> {
-        let Self { path, command, environment, call, .. } = self;
+    fn execute(&mut self, id: u64, left_ms: u64, answer: &mut [u8]) -> Result<usize, Fault> {
+        let Self { path, command, environment, call, .. } = &*self;
         let header = |name| call.header(name).unwrap_or_default();
         let (kind, from, token) =
             (header("midge-kind"), header("midge-from"), header("midge-token"));

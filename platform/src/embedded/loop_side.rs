@@ -48,6 +48,10 @@ pub(super) struct LoopSide {
     next: u64,
     /// The node's number of lost events (`Stats::events_lost`) at the last call of `follow_events`.
     lost: u32,
+    /// When the loop has to check the locks that the program holds.
+    locks_due: Instant,
+    /// [`Locks::setbacks`] at that check.
+    setbacks: u64,
     /// When `serve` has to run again at the latest.
     due: Instant,
 }
@@ -62,6 +66,8 @@ impl LoopSide {
             own: Address::NONE,
             next: 1,
             lost: 0,
+            locks_due: Instant::ZERO,
+            setbacks: 0,
             due: Instant::ZERO,
         }
     }
@@ -188,8 +194,17 @@ impl LoopSide {
 
     /// Requests and releases locks as the program wants. Checks whether the program still holds its locks.
     fn follow_locks(&mut self, api: &mut Api<'_, CAPACITY>, state: &mut State) -> bool {
+        let has_setback =
+            std::mem::replace(&mut self.setbacks, api.locks.setbacks) != self.setbacks;
+        let checks_held = has_setback || api.now >= self.locks_due;
+        if checks_held {
+            self.locks_due = Instant::FAR_FUTURE;
+        }
         let mut has_changed = false;
         state.locks.retain(|lock| {
+            if matches!(lock, LockState::Held(..)) && !checks_held {
+                return true;
+            }
             let next = self.follow_lock(api, lock);
             if let Some(next) = next {
                 *lock = next;
@@ -197,6 +212,7 @@ impl LoopSide {
             }
             !matches!(lock, LockState::Released(_))
         });
+        self.due = self.due.min(self.locks_due);
         has_changed
     }
 
@@ -266,7 +282,7 @@ impl LoopSide {
         api.read_clocks();
         let held = api.locks.held(&api.clocks(), connection).ok()?;
         let (token, left) = (held.token, held.left);
-        self.due = self.due.min(now + left.min(LOCK_INTERVAL));
+        self.locks_due = self.locks_due.min(now + left.min(LOCK_INTERVAL));
         // A revoked lock counts as lost. It passes on when the program drops it, or when its lease ends.
         let until = if held.is_revoked { Instant::ZERO } else { now + left };
         Some(Certainty { token, until, slept_ns })

@@ -198,6 +198,8 @@ pub(crate) struct Locks {
     disruptions: u32,
     /// A request has changed since the last [`run`](Self::run).
     has_changed: bool,
+    /// Counts what may take a lock from a client before its time. While it stays the same, no holder has to look.
+    pub(crate) setbacks: u64,
     pub(crate) stats: Stats,
     /// The second of the last grant or release, and how many there were in that second.
     reported_in: (u64, u32),
@@ -220,6 +222,7 @@ impl Locks {
         former_leases_end: Instant::ZERO,
         disruptions: 0,
         has_changed: false,
+        setbacks: 0,
         stats: Stats { grants: 0, losses: 0, wait_us: 0 },
         reports: Deque::new(),
         reported_in: (0, 0),
@@ -233,6 +236,7 @@ impl Locks {
         // Even the write of a zero makes a page resident.
         if !self.clients.is_empty() {
             self.clients.clear();
+            self.setbacks += 1;
         }
     }
 
@@ -252,6 +256,7 @@ impl Locks {
     /// Gives up all locks that clients hold. The next [`run`](Self::run) tells the clients.
     pub(crate) fn lose_leases(&mut self) {
         self.former_leases_end = Instant::ZERO;
+        self.setbacks += 1;
         self.core.handle_disruption(os::random_or_time());
     }
 
@@ -413,6 +418,7 @@ impl Locks {
     /// `used` is not kept for [`Wanted::at_least`].
     pub(crate) fn release(&mut self, now: Instant, name: &str, token: u64, used: bool) -> bool {
         let Some(at) = self.find(name, token) else { return false };
+        self.setbacks += 1;
         if !used {
             self.clients[at].kept_until = Instant::ZERO;
         }
@@ -465,6 +471,7 @@ impl Locks {
             let Some(at) = self.clients.iter().rposition(|client| client.id == id) else {
                 continue;
             };
+            self.setbacks += u64::from(matches!(event, LockEvent::Lost | LockEvent::Revoked));
             if event == LockEvent::Lost {
                 self.end(now, at, LockChange::Lost);
                 continue;
