@@ -158,7 +158,7 @@ def redis() -> None:
     # A primary that is cut off hears of no other one. It has to refuse writes by itself.
     make_leader(away)
     shell(f"ip link set {primary.name} nomaster")
-    until("it refuses writes", lambda: "NOREPLICAS" in primary.run("redis-cli incr lost"))
+    until("it refuses writes", lambda: primary.run("redis-cli incr lost | grep -E '^NOREPLICAS|^READONLY'"))
     until("the lock moves", lambda: away.run(f"midge holder redis | grep ^node | grep -v {primary.name}"))
     shell(f"ip link set {primary.name} master bridge")
     assert replicate(2) is not primary

@@ -93,6 +93,7 @@ class Routes(unittest.TestCase):
         message = midge.Message(1, "send", "", None, 1, b"")
         message.fail(status=1, signal=1, exceeded="time")
         message.decline()
+        message.held()
 
 
 class RealAgent(unittest.TestCase):
