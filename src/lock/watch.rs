@@ -107,7 +107,10 @@ impl<const W: usize> Watches<W> {
 
     /// Forgets all watches.
     pub fn clear(&mut self) {
-        self.0.clear();
+        // Even the write of a zero makes a page resident.
+        if !self.0.is_empty() {
+            self.0.clear();
+        }
     }
 
     /// Watches a lock for the next [`LEASE`], and returns what this node knows so far.
