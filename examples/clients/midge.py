@@ -348,7 +348,7 @@ def watch_holders(name: str) -> Iterator[list[Json]]:
 
 def unlock(name: str) -> Json:
     """Takes a lock from its holders, and returns when they no longer have it."""
-    return ask("DELETE", lock_path(name) + "/holders", None, 30 + PATIENCE)
+    return ask("DELETE", lock_path(name) + "/holders", None, 15 + PATIENCE)
 
 
 @contextlib.contextmanager

@@ -19,8 +19,8 @@ const WAIT_SECS: u64 = 5;
 /// The pause before the next request while the agent is away, or nobody leads.
 const RETRY: Duration = Duration::from_millis(100);
 
-/// The agent waits up to 15 s for a leader that knows the holders, and as long for their end.
-const UNLOCK_TIMEOUT: Duration = Duration::from_secs(35);
+/// The agent waits up to 15 s for the holders to end.
+const UNLOCK_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn name(options: &Options) -> Encoded<'static> {
     Encoded(options.operands.first().copied().unwrap_or_default())

@@ -11,7 +11,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::Failure;
 use super::call::{Broken, Call};
-use super::client::{explain, refusal};
+use super::client::{explain, refusal, wait_for};
 use super::connection::{connect, find_agent};
 use super::job::die_of_signal;
 use super::options::{Options, among};
@@ -31,6 +31,9 @@ const SPARE_TIME: Duration = Duration::from_millis(100);
 
 /// The pause before the next request if the agent does not run or is busy.
 const RETRY_MS: u16 = 1_000;
+
+/// How long an agent that hangs delays the end of this process.
+const LAST_WORD_TIMEOUT: Duration = Duration::from_secs(2);
 
 const VARIABLES_BYTES: usize = 512;
 
@@ -161,7 +164,11 @@ impl Inbox {
             task.handle_timeout(os::now());
             if let Some(signal) = self.ending_signal() {
                 drop(task);
-                self.tell(format_args!("{}", answering(id, Some(Fault::Signal(signal as u8)))));
+                let start = answering(id, Some(Fault::Signal(signal as u8)));
+                // The agent has to read this before the end of the hold, which names no cause.
+                if let Some(source) = self.tell(format_args!("{start}")).source() {
+                    wait_for(source, PollFlags::POLLIN, LAST_WORD_TIMEOUT);
+                }
                 die_of_signal(signal);
             }
             while let Some((pid, ended)) = next_ended() {

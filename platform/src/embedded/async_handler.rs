@@ -76,12 +76,10 @@ where
                 end => break end.is_ready(),
             }
         };
+        // This comes before the calls look at their deadlines, so that no wake-up is missed.
+        let has_ended = is_over && handler.poll_end(&mut waiting, context).is_ready();
         // A node has few messages at a time, so each wake-up may poll them all.
         runs.retain_mut(|run| run.poll(context).map(|reacted| handler.react(reacted)).is_pending());
-        if is_over && (runs.is_empty() || handler.has_agent_ended()) {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
+        if has_ended || (is_over && runs.is_empty()) { Poll::Ready(()) } else { Poll::Pending }
     })
 }

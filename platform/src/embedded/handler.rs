@@ -208,8 +208,9 @@ impl Handler {
         waiting.poll(&self.shared, context, find).map(Option::flatten)
     }
 
-    pub(super) fn has_agent_ended(&self) -> bool {
-        self.shared.state().is_none_or(|state| state.ended.is_some())
+    /// Until the agent has ended, each change of the state wakes the caller.
+    pub(super) fn poll_end(&self, waiting: &mut Waiting, context: &Context<'_>) -> Poll<()> {
+        waiting.poll(&self.shared, context, |state| state.ended.is_some().then_some(())).map(drop)
     }
 
     pub(super) fn react(&self, reacted: Reacted) {

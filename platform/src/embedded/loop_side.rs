@@ -27,6 +27,7 @@ use crate::sys::{os, poll};
 
 /// How often the loop checks a lock that the program holds. The lease of a lock lasts 5 s.
 const LOCK_INTERVAL: Duration = Duration::from_secs(1);
+const SHORTEST_LOCK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Whether the program holds [`JOB_TAG`].
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -282,7 +283,9 @@ impl LoopSide {
         api.read_clocks();
         let held = api.locks.held(&api.clocks(), connection).ok()?;
         let (token, left) = (held.token, held.left);
-        self.locks_due = self.locks_due.min(now + left.min(LOCK_INTERVAL));
+        // The program has to learn of a late renewal before the time that it knows is over.
+        let pause = left.scale(1, 2).max(SHORTEST_LOCK_INTERVAL).min(left).min(LOCK_INTERVAL);
+        self.locks_due = self.locks_due.min(now + pause);
         // A revoked lock counts as lost. It passes on when the program drops it, or when its lease ends.
         let until = if held.is_revoked { Instant::ZERO } else { now + left };
         Some(Certainty { token, until, slept_ns })

@@ -58,7 +58,22 @@ pub const fn uptime_us(at: Instant) -> u64 {
 /// Reads a clock of the system, in nanoseconds; 0 if the system cannot tell the time.
 #[inline]
 pub(crate) fn clock_ns(clock: ClockId) -> i64 {
-    clock_gettime(clock).map_or(0, |time| time.num_nanoseconds())
+    match clock_gettime(clock) {
+        Ok(time) if size_of::<libc::c_long>() == 8 || time.tv_sec() >= 0 => time.num_nanoseconds(),
+        _ => clock_ns_after_2038(clock),
+    }
+}
+
+/// From January 2038 on, the seconds of the C library's call do not fit into 32 bits.
+fn clock_ns_after_2038(clock: ClockId) -> i64 {
+    let mut time = [0_i64; 2];
+    if size_of::<libc::c_long>() == 4 {
+        // The crate `libc` has no name for this call, but its distance to this one is the same on all processors.
+        let clock_gettime64 = libc::SYS_pidfd_send_signal - 21;
+        // SAFETY: the system writes the seconds and the nanoseconds, with 64 bits each.
+        unsafe { libc::syscall(clock_gettime64, clock.as_raw(), time.as_mut_ptr()) };
+    }
+    time[0] * 1_000_000_000 + time[1]
 }
 
 /// The last measurement of how long the machine has slept.
@@ -204,6 +219,14 @@ mod tests {
         };
         let slept = [(); 4].map(|()| std::thread::spawn(read)).map(|it| it.join().unwrap());
         assert_eq!(slept, [[slept[0][0]; 2]; 4]);
+    }
+
+    #[test]
+    #[cfg(target_pointer_width = "32")]
+    fn call_for_times_after_2038_reads_the_same_clock() {
+        let clock = ClockId::CLOCK_MONOTONIC;
+        let readings = [clock_ns(clock), clock_ns_after_2038(clock), clock_ns(clock)];
+        assert!(readings.is_sorted() && readings[0] > 0, "{readings:?}");
     }
 
     #[test]

@@ -118,7 +118,7 @@ fn async_handler_works_on_several_messages_in_the_runtime_of_the_program() {
 }
 
 #[test]
-fn async_call_is_dropped_at_its_deadline() {
+fn async_call_is_dropped_at_its_deadline_even_if_its_handler_is_replaced() {
     let agent = builder("first").start().expect("it starts");
     let (sender, calls) = mpsc::channel();
     let future = agent.on_broadcast_async(move |_| {
@@ -133,8 +133,9 @@ fn async_call_is_dropped_at_its_deadline() {
     // The sender's own end wakes all futures of this agent, so it has to be another one.
     let other = builder("second").join([address(&agent, "first")]).start().expect("it starts");
     wait_for(&other, |event| matches!(event, Event::Member(member) if member.name == "first"));
-    other.send("").to("first").timeout(Duration::from_secs(2)).wait().expect_err("no answer");
+    let _sent = other.send("").to("first").timeout(Duration::from_secs(3)).into_future();
     let dropped = calls.recv_timeout(LONG).expect("a call");
+    agent.on_broadcast(|_| Ok(Vec::new()));
     assert_eq!(
         dropped.recv_timeout(Duration::from_secs(20)),
         Err(mpsc::RecvTimeoutError::Disconnected)

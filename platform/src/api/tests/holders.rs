@@ -163,14 +163,18 @@ fn revoked_lock_of_a_stuck_holder_passes_on_after_its_lease() {
     }
 }
 
-/// Of a semaphore with a free slot, a new leader knows all holders only after its wait.
+/// The holder has gone with the former leader.
 #[test]
-fn unlock_outlasts_the_wait_of_a_new_leader() {
+fn unlock_during_the_wait_of_a_new_leader_spares_the_next_holder() {
     let mut world = founded(2, 0);
-    world.acquire_on_second_node("a", 2);
+    world.take("a");
     world.restart_locks();
-    let mut unlock = world.send_request("DELETE /v1/locks/a/holders");
-    assert_eq!(world.answer_within(&mut unlock, 12_000).expect("an answer").status, 200);
+    let mut next = world.send_request("PUT /v1/locks/a?wait=60");
+    world.run_ms(3_000);
+    assert_eq!(world.refusal("DELETE /v1/locks/a/holders"), (503, "no_leader".into()));
+    let token = json(&world.answer_within(&mut next, 3_000).expect("an answer"))["token"].clone();
+    world.run_ms(1_000);
+    assert_eq!(world.request(&format!("GET /v1/locks/a?token={token}")).1["revoked"], false);
 }
 
 /// In the first cluster, the leader forgets its table, too.

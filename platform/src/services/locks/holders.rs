@@ -12,7 +12,10 @@ use crate::services::refusal::{Cause, Refusal, check_leader, check_running};
 /// The core forgets a watch after a lease without a call.
 const INTERVAL: Duration = lock::LEASE.scale(1, 2);
 
-/// An unlock outlasts an election, and the wait of the new leader.
+/// The core has no event for the refusal of a question, so an unlock looks at this interval.
+const REFUSAL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// Once it knows the holders, an unlock outlasts an election, and the wait of the new leader.
 const UNLOCK_TIMEOUT: Duration = lock::LEASE.scale(3, 1);
 
 pub(crate) enum Step<T> {
@@ -88,13 +91,22 @@ impl Locks {
         unlocking: &mut Unlocking,
         waiter: Option<u16>,
     ) -> Result<Step<u16>, Refusal> {
+        check_running(node)?;
         let (count, newest) = match *unlocking {
             Unlocking::Revokes { count, newest } => (count, newest),
             Unlocking::Asks(since) => {
-                let reading = Reading { after: None, wait: UNLOCK_TIMEOUT, since };
-                match self.holders(node, now, name, &reading, waiter)? {
-                    Step::Waits(until) => return Ok(Step::Waits(until)),
-                    Step::Done(watch) => (watch.held, watch.newest),
+                check_leader(node, now)?;
+                let interest = Interest { since, stays: false, revoke: 0 };
+                let watch = self.watch(now.mono, name, interest, waiter, None)?;
+                // A new leader may know the holders only after its wait, when it has given the lock to the next one. The
+                // client does not mean that one, so it hears of the wait.
+                match watch.refusal {
+                    _ if watch.as_of >= Some(since) => (watch.held, watch.newest),
+                    Some(refusal) => return Err(refusal.into()),
+                    None if now.mono >= since + LEADER_TIMEOUT => {
+                        return Err(Refusal::SILENT_LEADER);
+                    }
+                    None => return Ok(Step::Waits(now.mono + REFUSAL_INTERVAL)),
                 }
             }
         };
@@ -102,7 +114,6 @@ impl Locks {
             return Err(Refusal::new(Cause::NotFound, "nobody holds the lock"));
         }
         *unlocking = Unlocking::Revokes { count, newest };
-        check_running(node)?;
         let interest = Interest { since: Instant::ZERO, stays: true, revoke: newest };
         let watch = self.watch(now.mono, name, interest, waiter, None)?;
         if watch.as_of.is_some() && watch.holders().all(|holder| holder.token > newest) {

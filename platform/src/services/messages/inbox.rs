@@ -215,10 +215,11 @@ impl Inbox {
         }
     }
 
-    pub(super) fn give_up(&mut self, now: Instant, number: u64) {
+    pub(super) fn give_up(&mut self, now: Instant, number: u64, stats: &mut Stats) {
         if let Some(at) = self.given(number) {
             let entry = &mut self.entries[at];
             (entry.state, entry.until) = (State::Ending(Reaction::Failed(Fault::Unknown)), now);
+            stats.program_failures += 1;
         }
     }
 

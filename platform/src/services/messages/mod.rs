@@ -270,7 +270,7 @@ impl Messages {
 
     /// The program that has got this request is gone. Unless it has answered, the sender hears that it has failed.
     pub(crate) fn give_up(&mut self, now: Instant, number: u64) {
-        self.inbox.give_up(now, number);
+        self.inbox.give_up(now, number, &mut self.stats);
     }
 
     pub(crate) fn answer(
