@@ -180,7 +180,7 @@ test-clouds: static manual
 test-32:
 	@.ci/setup base i686
 	.ci/cargo target i686-unknown-linux-musl test --package midge
-	.ci/cargo target i686-unknown-linux-musl test --package midge-agent --lib -- clock:: sys::
+	.ci/cargo target i686-unknown-linux-musl test --package midge-agent --lib -- sys::
 
 static-all:
 	@.ci/setup base processors

@@ -158,9 +158,11 @@ fn check_asker<const N: usize>(api: &Api<'_, N>, call: &mut Call<'_, '_>) -> Out
 /// In the cursor, `at` is when the client asked.
 pub(super) fn holders<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
     let name = call.required("name")?;
-    let after = call.get("after").map(|text| u64::from_str_radix(text, 16)).transpose();
-    let after =
-        after.map_err(|_| call.invalid("after", &"give the version of an earlier answer"))?;
+    let version = |text: &str| u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16);
+    let after = match call.get("after").map(version) {
+        Some(None) => return Err(call.invalid("after", &"give the version of an earlier answer")),
+        after => after.flatten(),
+    };
     let wait = call.time_to_wait()?;
     if call.is_new {
         check_asker(api, call)?;

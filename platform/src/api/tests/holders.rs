@@ -48,6 +48,7 @@ fn bad_arguments_are_named() {
         ("PUT /v1/locks/a?note=a%0Ab", "note"),
         ("PUT /v1/locks/a?note=%FF", "note"),
         ("PUT /v1/locks/a?at_least=5&slots=2", "slots"),
+        ("GET /v1/locks/a/holders?after=0", "after"),
         ("PUT /v1/locks/a?resume=5", "until"),
         ("GET /v1/locks/a/holders?after=x", "after"),
         ("GET /v1/locks/a/holders?wait=1", "after"),
@@ -105,7 +106,7 @@ fn watcher_waits_for_a_change_or_its_time() {
 fn only_watchers_that_wait_count_against_the_limit() {
     let mut world = founded(2, 1);
     (0..3 * WATCHES).for_each(|at| _ = world.holders(&at.to_string()));
-    let watch = |at| format!("GET /v1/locks/{at}/holders?after=0&wait=60");
+    let watch = |at| format!("GET /v1/locks/{at}/holders?after={:016}&wait=60", 0);
     for at in 0..WATCHES {
         drop(world.send_request(&watch(at)));
     }
