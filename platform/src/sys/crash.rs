@@ -67,6 +67,7 @@ extern "C" fn report(number: c_int, info: *mut libc::siginfo_t, context: *mut c_
 /// `context` is the last argument of a signal handler.
 #[allow(unused_variables, reason = "each processor needs one of the arguments")]
 unsafe fn instruction(info: &libc::siginfo_t, context: *mut c_void) -> usize {
+    #[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
     let context = context.cast::<libc::ucontext_t>();
     // SAFETY: as the caller promises. All signals of a crash have an address.
     unsafe {
