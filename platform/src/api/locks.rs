@@ -17,6 +17,7 @@ use crate::services::locks::{
 };
 use crate::services::refusal::{Refusal, check_leader, check_running};
 use crate::sys::json::{Text, Texts};
+use crate::sys::text::parse_id;
 
 const _: () = assert!(SLOTS <= WAITERS, "each slot of the server may wait for a lock");
 
@@ -158,8 +159,7 @@ fn check_asker<const N: usize>(api: &Api<'_, N>, call: &mut Call<'_, '_>) -> Out
 /// In the cursor, `at` is when the client asked.
 pub(super) fn holders<const N: usize>(api: &mut Api<'_, N>, call: &mut Call<'_, '_>) -> Outcome {
     let name = call.required("name")?;
-    let version = |text: &str| u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16);
-    let after = match call.get("after").map(version) {
+    let after = match call.get("after").map(parse_id) {
         Some(None) => return Err(call.invalid("after", &"give the version of an earlier answer")),
         after => after.flatten(),
     };
