@@ -394,14 +394,14 @@ def lock(name: str, wait: float = 0, *, at_least: float | None = None, **options
                 raise Refused("somebody has asked for the end of this lock", "lost")
             return token, asked + held["left_ms"] / 1000 - 1
 
-        unused = True
+        release = {"token": token, "unused": True}
         try:
             with keep(*confirm(now() + PATIENCE), confirm) as lost:
-                unused = False
+                del release["unused"]
                 yield token, lost
         finally:
             with contextlib.suppress(*FAILURES):
-                ask("DELETE", path, {"token": token, "unused": unused})
+                ask("DELETE", path, release)
 
 
 # Messages

@@ -85,6 +85,8 @@ class Routes(unittest.TestCase):
             eventually(holds_tag)
         with midge.lock("a/b", at_least=1, slots=1, note="c", ttl=1, hold=True):
             midge.check_lock("a", 1)
+        with mock.patch.object(midge, "keep", side_effect=OSError), self.assertRaises(OSError), midge.lock("a"):
+            self.fail("the work has begun")
         midge.holders("a", "0", 1)
         midge.unlock("a")
         midge.send(b"", to="a")
